@@ -46,7 +46,7 @@ Right: TypeAlias = ResourceRight | PathRight
 
 
 def list_pods_right(namespace: str = "") -> Right:
-    """Return the right that lets a user learn the names in `namespace`, or in all namespaces."""
+    """Return the RBAC right to list Pods in a namespace (empty: all), which makes its names visible."""
     return ResourceRight("list", "pods", namespace)
 
 
@@ -60,13 +60,13 @@ class Unauthorized(Refused):
 
 
 class Account(Protocol):
-    """The owner of a token."""
+    """An authenticated user, whose rights can be checked."""
 
     @property
     def user(self) -> str: ...
 
     def has_right(self, right: Right) -> bool:
-        """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
+        """Return whether the user has an RBAC right. Raises ServiceUnavailable if the check fails."""
 
     def can_access_cluster(self, cluster: str) -> bool:
         """Return whether the user's rights apply in this cluster of the store."""
@@ -76,7 +76,7 @@ class Authority(Protocol):
     """Authenticates tokens, and provides their owners' rights."""
 
     def authenticate(self, token: str) -> Account:
-        """The owner of `token`. Raises Unauthorized, or ServiceUnavailable if that is not known."""
+        """Return the token's user. Raises Unauthorized, or ServiceUnavailable if it cannot be checked."""
 
 
 @dataclass(frozen=True)
@@ -94,10 +94,10 @@ class AccessPolicy:
 
 
 class UserAccess:
-    """The rights of `account` during one request; None has all rights.
+    """Checks one user's rights, and caches the results for one request. No account means all rights.
 
-    Each question has one answer for the whole request. Its first answer may have to wait for the API server.
-    So ask in a thread, and not with a lock. `user`, `sees_all` and `can_access_cluster` never wait.
+    The first check of a right may block on the API server, so call it in a worker thread and without a lock.
+    `user`, `sees_all` and `can_access_cluster` never block.
     """
 
     def __init__(self, account: Account | None) -> None:
@@ -107,7 +107,7 @@ class UserAccess:
         self.sees_all = self.has_right(list_pods_right())
 
     def has_right(self, right: Right) -> bool:
-        """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
+        """Return whether the user has an RBAC right. Raises ServiceUnavailable if the check fails."""
         if self._account is None:
             return True
         if right not in self._answers:
@@ -115,7 +115,7 @@ class UserAccess:
         return self._answers[right]
 
     def can_see_namespace(self, namespace: str) -> bool:
-        """Whether answers may name `namespace` and its objects."""
+        """Return whether responses to this user may mention the namespace and its objects."""
         return self.sees_all or self.has_right(list_pods_right(namespace))
 
     def can_access_cluster(self, cluster: str) -> bool:
@@ -145,7 +145,7 @@ UNRESTRICTED: Final = UserAccess(None)
 
 
 def user_access_of(request: Mapping[str, Any]) -> UserAccess:
-    """Return the user's rights for a request or ASGI scope. Routes that need no token have none."""
+    """Return the UserAccess that the auth guard stored in a request. It is not set on public routes."""
     return cast(UserAccess, request[ACCESS_KEY])
 
 

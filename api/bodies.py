@@ -60,7 +60,7 @@ async def parse_body_object(request: Request) -> dict[str, Any] | None:
 
 
 async def read_manifest(request: Request, kind: Kind, api_version: str) -> dict[str, Any]:
-    """The manifest in the body. It may leave out `kind` and `api_version`. Raises BadRequest."""
+    """Parse the request's manifest, filling in a missing `kind` or `apiVersion`. Raises BadRequest."""
     manifest = await parse_body_object(request)
     if manifest is None:
         raise BadRequest("body: Required value: the request has no object")
@@ -69,7 +69,7 @@ async def read_manifest(request: Request, kind: Kind, api_version: str) -> dict[
 
 
 def ensure_type_meta(manifest: dict[str, Any], kind: Kind, api_version: str) -> None:
-    """Add apiVersion and kind to `manifest` if it has none. Raises BadRequest if it has others."""
+    """Fill in a manifest's missing apiVersion and kind. Raises BadRequest if they differ from the URL's."""
     for field, expected in (("apiVersion", api_version), ("kind", kind.name)):
         found = manifest.setdefault(field, expected)
         if found != expected:
@@ -82,7 +82,7 @@ def media_type_of(request: Request) -> str:
 
 
 def media_type_error(accepted: Iterable[str], why: str = "") -> UnsupportedMediaType:
-    """Build the 415 error that lists the `accepted` media types, followed by `why`."""
+    """Build the 415 error that lists the accepted media types, with an optional explanation."""
     return UnsupportedMediaType(
         "the body of the request was in an unknown format - accepted media types include:"
         f" {', '.join(accepted)}{why}"
@@ -115,7 +115,7 @@ def _decode_body(body: bytes, media_type: str) -> dict[str, Any]:
 
 
 def _check_json(body: bytes) -> None:
-    """Raise BadRequest if `body` is not JSON. The reader of documents would accept YAML."""
+    """Raise BadRequest unless the body is strict JSON, since the later parser also accepts YAML."""
     try:
         msgspec.json.decode(body, type=msgspec.Raw)
     except msgspec.DecodeError as error:

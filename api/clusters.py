@@ -67,11 +67,11 @@ class ServedCluster:
 
 
 class Clusters:
-    """Opens clusters of `store`, after a check of their whole log; `default` is opened at once.
+    """The server's open clusters. Each is opened on first use, after its whole log is verified.
 
-    `clock` makes a clock for each cluster. With `work`, `workers` schedule the Pods of all clusters of the
-    store. A `saved` cluster is the default one, which this process has just read from a file: it is neither
-    checked nor folded again, and nothing will change.
+    The `default` cluster is opened at once. `clock` creates each cluster's clock. With `work`, a pool of
+    workers schedules the Pods of all clusters. `saved` is a default cluster that was just loaded from a file:
+    it is served as it is, and never changes.
     """
 
     def __init__(
@@ -100,7 +100,7 @@ class Clusters:
             self.workers.start()
 
     def get_if_open(self, name: str) -> ServedCluster | None:
-        """The cluster `name`; None if it is not open, or its store went back since."""
+        """Return the named cluster; None if it is not open, or its store has since lost commits."""
         served = self._open.get(name)
         return served if served is not None and served.log.seen.loss is None else None
 
@@ -142,7 +142,7 @@ class Clusters:
         self.health.close()
 
     def _check_store_health(self) -> None:
-        """Raise StoreError if this server could not write, or, if it only reads, could not read."""
+        """Raise StoreError if the store is unwritable (unreadable, if read-only), or the clock is skewed."""
         self._reopen_rewound_clusters()
         if self.store.read_only:
             check_readable(self.store)
@@ -176,7 +176,7 @@ class Clusters:
         return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
 
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
-        """Wrap `cluster` with new followers and empty caches."""
+        """Build a ServedCluster with a new log watcher, a new watch broadcaster and empty caches."""
         tail = LogGrowthWaiter(self.store, cluster.log.stream)
         kept = HelpCache(cluster)
         broadcast, pages = WatchBroadcaster(cluster, tail), PageCache(cluster)
@@ -185,7 +185,7 @@ class Clusters:
         )
 
     def _raise_if_closed(self, _position: int) -> None:
-        """Raise StoreUnavailable at shutdown, so that it need not wait for the check of a long log."""
+        """Raise StoreUnavailable if the server is shutting down, to abort a long log verification."""
         if self._closed:
             raise StoreUnavailable("the server is shutting down: try again")
 

@@ -46,7 +46,7 @@ def accepts_gzip(accepted: Iterable[str]) -> bool:
 
 
 class _GzipSender:
-    """Sends one response. It delays the head until the first body part shows whether more follow."""
+    """Gzips one response, delaying its headers until the first chunk shows whether it is streamed."""
 
     def __init__(self, send: Send) -> None:
         self._send = send
@@ -70,7 +70,7 @@ class _GzipSender:
         await self._send(message)
 
     async def _send_headers(self, head: Message, size: int, *, more: bool) -> None:
-        """Send the head for a body whose first part has `size` bytes."""
+        """Decide from the content type and the first chunk whether to gzip, and send the headers."""
         headers = MutableHeaders(raw=list(head["headers"]))
         kind = headers.get("content-type", "").partition(";")[0]
         if kind in (_HTML, JSON) and "content-encoding" not in headers:

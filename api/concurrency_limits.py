@@ -25,11 +25,10 @@ LARGE_LIST_SIZE: Final = 500
 
 
 class ConcurrencyLimit:
-    """Limits how many answers are `made` at a time, and how many requests are `waiting`; for one event
-    loop.
+    """Limits how many slow requests run at once, and how many may queue. For use in one event loop.
 
-    A request first passes the limit of its reader, which has one slot less, and then the limit of all
-    readers. So one reader cannot take all slots, and its further requests do not wait ahead of other readers.
+    A request first passes a per-client limit, which has one slot less, and then the shared limit. So one
+    client can neither take all slots nor queue its extra requests ahead of other clients.
     """
 
     def __init__(self, made: int, waiting: int) -> None:
@@ -39,7 +38,7 @@ class ConcurrencyLimit:
 
     @asynccontextmanager
     async def acquire(self, request: Request) -> AsyncIterator[None]:
-        """Wait for a slot and occupy it in the context, in which `has_disconnected` works.
+        """Wait for a free slot and occupy it for the `async with` block, watching for a disconnect.
 
         The body of `request` must have been read. Raises TooManyRequests, and BadRequest if the client
         leaves.
@@ -60,7 +59,7 @@ def _client_identity(request: Request) -> str:
 
 
 class _QueuedSemaphore:
-    """A semaphore of `made` slots, for which at most `waiting` requests wait."""
+    """A semaphore with a bounded wait queue. Raises TooManyRequests when the queue is full."""
 
     def __init__(self, made: int, waiting: int) -> None:
         self._free = asyncio.Semaphore(made)
@@ -95,8 +94,7 @@ class _QueuedSemaphore:
 
 
 class ServerConcurrencyLimits:
-    """The slots of one server: one set for questions such as `why`, which may take seconds, one for long
-    lists, and one for exports, which last as long as their clients read."""
+    """A server's separate concurrency limits for slow queries such as `why`, long lists, and exports."""
 
     def __init__(self) -> None:
         self.questions = ConcurrencyLimit(made=3, waiting=12)
@@ -153,7 +151,7 @@ def needs_past_state(request: Request) -> bool:
 
 
 def has_disconnected(request: Request) -> bool:
-    """Whether the client of `request`, which has a slot, has closed the connection."""
+    """Return whether the client has disconnected. Works only inside `ConcurrencyLimit.acquire`."""
     left: threading.Event = request.state.left
     return left.is_set()
 

@@ -27,8 +27,10 @@ _OWN_PAGES: Final = ("same-origin", "none")
 
 
 class CrossSiteGuard:
-    """Passes a request to `app` if it is for localhost, an IP address or one of `names`, and not by another
-    site."""
+    """ASGI middleware that rejects cross-site requests, and requests for an unknown `Host`.
+
+    Allowed hosts are localhost, IP addresses and those in `names`.
+    """
 
     def __init__(self, app: ASGIApp, names: Collection[str] = ()) -> None:
         self._app = app
@@ -67,7 +69,7 @@ class CrossSiteGuard:
 
 
 class _HostPort(NamedTuple):
-    """A host, ready to be compared; `port` is empty for the default of the scheme."""
+    """A normalized host name and its port; the port is empty for the scheme's default."""
 
     name: str
     port: str
@@ -92,7 +94,7 @@ def _is_ip_address(name: str) -> bool:
 
 
 def _is_cross_site(headers: Headers, host: _HostPort) -> bool:
-    """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `Origin`."""
+    """Return whether another site's page sent the request, judging by `Sec-Fetch-Site` or `Origin`."""
     if (site := headers.get("sec-fetch-site")) is not None:
         return site not in _OWN_PAGES
     return any(not _is_same_origin(origin, host) for origin in headers.getlist("origin"))

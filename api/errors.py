@@ -106,7 +106,7 @@ def error_response(error: GangerError) -> Response:
 
 
 async def handle_ganger_error(request: Request, error: Exception) -> Response:
-    """The answer for `error`, a GangerError; errors of the server are logged."""
+    """Convert a GangerError to a Kubernetes `Status` response, and log it if it is a 5xx."""
     assert isinstance(error, GangerError)
     reply = error_response(error)
     if reply.status_code == 503:  # no traceback: an outage would fill the log with them

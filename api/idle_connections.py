@@ -31,7 +31,7 @@ CallLater = Callable[[float, Callable[[], None]], Timer]
 
 
 class IdleConnections:
-    """The idle connections of one server, at most `most`."""
+    """Tracks a server's idle connections, and closes the oldest when there are too many."""
 
     def __init__(self, most: int = MAX_IDLE) -> None:
         self._most = most
@@ -101,15 +101,14 @@ class TimeLimitedConnection(HttpToolsProtocol):
         self._next_check = self._later(REQUEST_TIMEOUT_S, close_if_stalled)
 
     def _is_client_stalled(self, received: int) -> bool:
-        """Return whether the server waits for the client, which had sent `received` bytes before."""
+        """Return whether the connection is idle, or a request body grew too little since the last check."""
         if not self._turns or self.cycle.response_complete:  # there is no request
             return True
         going_on = self.flow.read_paused or self._received - received >= MIN_BODY_BYTES
         return self.cycle.more_body and not going_on
 
     def _add_host_from_absolute_url(self) -> None:
-        """Add the host of a target such as `http://host/path`, which proxies get, so that it is checked like
-        `Host`."""
+        """Add the host of a proxy-style URL (`http://host/path`) as a `Host` header, so it is checked."""
         host = self.url.partition(b"://")[2].partition(b"/")[0]
         if not self.url.startswith(b"/") and (b"host", host) not in self.headers:
             self.headers.append((b"host", host))

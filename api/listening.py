@@ -7,11 +7,11 @@ from ganger.domain.errors import GangerError
 
 
 class CannotListen(GangerError):
-    """The address is in use, or is not one of this machine."""
+    """Raised if a server's address is already in use, or does not belong to this machine."""
 
 
 def open_listener(host: str, port: int, check: Callable[[str], None] | None = None) -> socket.socket:
-    """A listening socket. `check` gets its IP address first, and may raise. Raises CannotListen."""
+    """Open a listening socket, after the callback `check` accepted its IP. Raises CannotListen."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
         *_, address = socket.getaddrinfo(host or None, port, family, flags=socket.AI_PASSIVE)[0]

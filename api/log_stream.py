@@ -42,7 +42,7 @@ _HEARTBEAT: Final = b": nothing new\n\n"
 
 
 class LogGrowthWaiter:
-    """Lets followers of `stream` wait, on the event loop, for new events."""
+    """Lets asyncio tasks wait until new events are appended to one cluster's log."""
 
     def __init__(self, store: Store, stream: str) -> None:
         self._change_feed = store.change_feed
@@ -57,7 +57,7 @@ class LogGrowthWaiter:
         return self._closed
 
     async def wait(self, after: int, timeout_s: float) -> bool:
-        """Wait until the log is past `after`, `close` is called, or the time is up; False if it is up."""
+        """Wait for an event after position `after`, or for `close`. Return False on timeout."""
         event = asyncio.Event()
         waiter = (asyncio.get_running_loop(), event)
         with self._lock:
@@ -95,8 +95,8 @@ class LogGrowthWaiter:
         self._waiting.clear()
 
 
-async def with_opening_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """`frames` after a comment, which shows the client at once that it is connected."""
+async def prepend_sse_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Prepend an SSE comment to a stream, so that the client sees at once that it is connected."""
     yield _OPENED
     async for frame in frames:
         yield frame
@@ -109,10 +109,11 @@ async def stream_sse_events(
     subjects: Sequence[str] = (),
     types: Sequence[str] = (),
 ) -> AsyncIterator[bytes]:
-    """The events after `after` as server-sent events, then each new one as it is appended.
+    """Stream the log after position `after` as server-sent events, then follow new events.
 
-    `subjects` and `types` are as for `read_filtered_events`. The id of each is its position, so that a client
-    can resume after a lost connection. It has no name, since `onmessage` of a browser gets no named events.
+    `subjects` and `types` filter as in `read_filtered_events`. An event's SSE id is its log position, so that
+    a client can resume after a lost connection. Events are unnamed, since a browser's `onmessage` ignores
+    named ones.
     """
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
@@ -135,7 +136,7 @@ async def stream_sse_events(
 def _next_page_and_position(
     events: EventLog, after: int, subjects: Sequence[str], types: Sequence[str]
 ) -> tuple[list[StoredEvent], int]:
-    """The next events for a follower, and the position up to which there are no others."""
+    """Return the next page of matching events, and the log position from which to continue."""
     searched = events.head().position if subjects or types else after
     page = read_filtered_events(events, after, PAGE, subjects, types)
     return page, page[-1].position if page else searched
@@ -144,7 +145,7 @@ def _next_page_and_position(
 def read_filtered_events(
     events: EventLog, after: int, count: int, subjects: Sequence[str], types: Sequence[str]
 ) -> list[StoredEvent]:
-    """At most `count` events after `after`; 0 is the beginning, also of a log that begins later.
+    """Read up to `count` events after position `after`; 0 means from the oldest stored event.
 
     With `subjects`, only the events about one of them; with `types`, only the events of one of these.
     """
@@ -162,9 +163,9 @@ def read_filtered_events(
 def _events_of_types(
     events: EventLog, after: int, head: int, count: int, types: Sequence[str]
 ) -> Iterator[StoredEvent]:
-    """Yield the first `count` events of `types`, and maybe more.
+    """Yield the events of the given types in log order: the first `count` of them, and maybe more.
 
-    All types are searched range by range, or a rare type would cost the whole log for each page.
+    The log is searched in ranges, or else a rare type would cause a scan of the whole log for each page.
     """
     for first in range(after, head, TYPE_SCAN_RANGE):
         until = min(first + TYPE_SCAN_RANGE, head)
@@ -174,7 +175,7 @@ def _events_of_types(
 
 
 def resolve_start_position(events: EventLog, after: int) -> int:
-    """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
+    """Return `after`, with 0 replaced by the log's start. Raises Expired if it precedes the log."""
     begins = events.position_before_start()
     if 0 < after < begins:
         raise before_log_start_error(after, begins)

@@ -20,7 +20,7 @@ Reader: TypeAlias = Callable[[Value], Any]
 
 
 class Field(NamedTuple):
-    """A field of a message. `zero`: JSON has the field also if its value is zero."""
+    """The schema of one protobuf field. If `zero` is set, a zero value is included in the JSON."""
 
     name: str
     read: Reader
@@ -36,7 +36,7 @@ class UnknownKind(Exception):
 
 
 def read_protobuf(body: bytes) -> dict[str, Any]:
-    """The object in `body`, as JSON would have it. Raises BadRequest and UnknownKind."""
+    """Decode a Kubernetes protobuf body into its JSON form. Raises BadRequest or UnknownKind."""
     if not body.startswith(_MAGIC):
         raise BadRequest("body: not Kubernetes protobuf: it does not begin with k8s\\0")
     envelope = _decode_message(body[len(_MAGIC) :], _ENVELOPE)
@@ -132,7 +132,7 @@ def _as_map_entry(value: Value) -> _MapEntry:
 
 
 def _as_timestamp(value: Value) -> str | None:
-    """A time; None for the zero time, which means no time."""
+    """Decode a protobuf timestamp to RFC 3339; None if it is unset."""
     read = _decode_message(_as_bytes(value), {1: Field("seconds", _as_int64), 2: Field("nanos", _as_int64)})
     if not read:
         return None

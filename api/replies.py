@@ -30,18 +30,18 @@ def raw_json_reply(body: bytes, *, code: int = 200, warnings: Iterable[str] = ()
 
 
 def encode_log_item(event: StoredEvent) -> bytes:
-    """Encode an event with its hash as JSON, with the line of the log byte for byte."""
+    """Encode an event and its hash as JSON, embedding the stored log line unchanged."""
     return b'{"hash":"%b","event":%b}' % (event.hash.hex().encode(), event.line)
 
 
 def encode_log_page(events: Sequence[StoredEvent], **more: Any) -> bytes:
-    """A page of events in the given order, with the fields `more`."""
+    """Encode events as a JSON object with `items`. Keyword arguments become extra fields."""
     fields = b"".join(b',"%b":%b' % (name.encode(), _encode(value)) for name, value in more.items())
     return b'{"items":[%b]%b}' % (b",".join(map(encode_log_item, events)), fields)
 
 
 def _truncate_warnings(warnings: Sequence[str]) -> Iterator[str]:
-    """The first warnings, within the limits, and then how many are left out."""
+    """Yield as many warnings as fit the header size limits, then a count of the omitted ones."""
     usage = MAX_TOTAL_WARNING_CHARS
     for place, text in enumerate(warnings):
         if len(text) > MAX_WARNING_CHARS:

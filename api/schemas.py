@@ -64,10 +64,10 @@ _HIDDEN_SCHEMA: Final = {
 
 
 def _schemas_with_descriptions(roots: Sequence[type]) -> dict[str, Schema]:
-    """The schemas of the structs `roots` and of all their parts, by name."""
+    """Return JSON schemas by name for the given and all nested structs, with docstrings as descriptions."""
     _, schemas = msgspec.json.schema_components(roots, ref_template=REFERENCE)
     for schema in schemas.values():
-        schema["description"] = _to_json_wording(schema.get("description", ""))
+        schema["description"] = _docstring_to_json_terms(schema.get("description", ""))
     for part in _walk_structs_and_enums(multi_type_info(roots), set()):
         schema, texts = schemas[part.cls.__name__], _attribute_docstrings(part.cls)
         if isinstance(part, EnumType):
@@ -80,7 +80,7 @@ def _schemas_with_descriptions(roots: Sequence[type]) -> dict[str, Schema]:
 
 
 def _walk_structs_and_enums(value: object, seen: set[type]) -> Iterator[StructType | EnumType]:
-    """Each struct and enum in `value`, which is msgspec's information about types."""
+    """Yield each struct and enum type once, searching msgspec's type information recursively."""
     if isinstance(value, StructType | EnumType):
         if value.cls in seen:
             return
@@ -126,12 +126,12 @@ def _parse_attribute_docstrings(definition: ast.ClassDef) -> Iterator[tuple[str,
                 ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]),
                 ast.Expr(value=ast.Constant(value=str(text))),
             ):
-                yield name, _to_json_wording(" ".join(text.split()))
+                yield name, _docstring_to_json_terms(" ".join(text.split()))
             case _:
                 continue
 
 
-def _to_json_wording(text: str) -> str:
+def _docstring_to_json_terms(text: str) -> str:
     """Rewrite a docstring with JSON's names and values: camelCase, and null for None."""
     named = re.sub(r"`[a-z]+(_[a-z]+)+`", lambda found: f"`{to_camel(found[0][1:-1])}`", text)
     return re.sub(r"\bNone\b", "null", named)
@@ -295,7 +295,7 @@ _ANSWERS: Final = (
 
 
 def response_schemas() -> dict[str, dict[str, Any]]:
-    """The schemas of all answers and of their parts, by name."""
+    """Return the OpenAPI schemas of all API responses and their nested types, by name."""
     found = _schemas_with_descriptions(_ANSWERS)
     del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
     stored = {LoggedEvent.__name__: EVENT}
@@ -325,14 +325,17 @@ def schema_ref(answer: type | UnionType) -> dict[str, Any]:
 
 
 def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
-    """The schema of a request's body. Its parts are in `$defs`, from where the document takes them."""
+    """Return a request body's JSON schema. Nested models are in `$defs`, for the OpenAPI document."""
     return model.model_json_schema(ref_template="#/components/schemas/{model}")
 
 
 def openapi_responses(
     answer: type | UnionType, *refusals: int, code: int = 200, texts: Iterable[str] = ()
 ) -> dict[int | str, dict[str, Any]]:
-    """Describe a route's responses: `answer`, also as the media types `texts`, or a Status for `refusals`."""
+    """Build a route's OpenAPI `responses`: the schema of `answer`, and a Status for each error code.
+
+    `texts` are further media types of the successful response.
+    """
     content = {
         JSON: {"schema": schema_ref(answer)},
         **{each: {"schema": {"type": "string"}} for each in texts},
@@ -348,9 +351,10 @@ def openapi_responses(
 
 
 def _event_schemas(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
-    """The schemas of all events and of their parts, by name. `envelope` is the schema of `Envelope`.
+    """Return the JSON schemas of all log event types and their payloads, by name.
 
-    A payload has the name of its class. If an answer has `taken` that name, `Payload` is appended.
+    `envelope` is the schema of `Envelope`. A payload's schema is named after its class, with the suffix
+    `Payload` if a response schema already has that name.
     """
     parts = _schemas_with_descriptions(list(PAYLOADS.values()))
     names = {name: f"{name}Payload" if name in taken else name for name in parts}
@@ -383,7 +387,7 @@ def _rename_refs(schema: Any, names: Mapping[str, str]) -> Any:
 
 
 def _stored_payload_schema(part: Schema) -> Schema:
-    """Adapt the fields for code generators. Defaults stay, since a stored payload omits such fields."""
+    """Adapt an event payload's schema for code generators. Defaults stay: stored events omit them."""
     return part | {
         "properties": {name: _adapt_for_code_generators(each) for name, each in part["properties"].items()}
     }
@@ -410,7 +414,7 @@ def _envelope_fields_schema(envelope: Schema) -> Schema:
 
 
 def _event_schema(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
-    """Return the schema of events of type `kind`. `fields` are those of the envelope."""
+    """Return the JSON schema of one event type: the common envelope fields plus its payload."""
     content: Schema = {"$ref": REFERENCE.format(name=payload["title"])}
     if payload["required"]:  # otherwise an empty payload is valid already
         content = {"anyOf": [content, {"$ref": REFERENCE.format(name=_HIDDEN)}]}

@@ -51,9 +51,9 @@ class Endpoint(NamedTuple):
 
 @contextmanager
 def bind_port_and_load_auth(options: ServerOptions, cluster_name: str) -> Iterator[Endpoint]:
-    """Check `options` and take the port, without a store.
+    """Open the server's listening socket and load its access policy. The store is not opened yet.
 
-    Raises CannotListen, and as `access_policy_from_options`.
+    Raises CannotListen, or the errors of `access_policy_from_options`.
     """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     logging.getLogger("alembic").setLevel(logging.WARNING)
@@ -73,10 +73,10 @@ def serve(
     recorder: RecorderProgress | None = None,
     scheduler: SchedulerMetrics | None = None,
 ) -> int:
-    """Serve until SIGTERM or SIGINT, and return 0. The metrics include those of `recorder` and `scheduler`.
+    """Run the HTTP server until SIGTERM or SIGINT, and return the exit code 0.
 
-    First the whole log of `cluster_name` is checked: raises CorruptLog with the position of the first damaged
-    event, and StoreError. It logs its URL.
+    It first verifies the cluster's whole log, and logs its own URL. `/metrics` includes the given recorder
+    and scheduler. Raises StoreError, or CorruptLog with the position of the first damaged event.
     """
     read_only = endpoint.options.read_only
     with closing(open_store(store_url, create=not read_only, read_only=read_only)) as store:
@@ -138,7 +138,7 @@ class _Server(uvicorn.Server):
         )
 
     async def on_tick(self, counter: int) -> bool:
-        """Whether to stop: also for a signal that came before uvicorn had its handlers."""
+        """Return whether to stop, also for a signal received before uvicorn installed its handlers."""
         return bool(self._signals) or await super().on_tick(counter)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
@@ -147,7 +147,7 @@ class _Server(uvicorn.Server):
 
 
 def _raise_open_file_limit() -> None:
-    """Each watch has a connection, so take as many files as are allowed."""
+    """Raise the open file limit to its maximum, since each watch needs its own connection."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):  # some systems refuse the limit that they report
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))

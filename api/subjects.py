@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import Kind, kind_named
 
 
 def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
-    """The kind in a path, by any name that kubectl knows.
+    """Return the Kind for a URL path segment, which may be any name that kubectl accepts.
 
     Raises NotFound, also if the path has a namespace and the kind does not, or the reverse.
     """
@@ -23,9 +23,10 @@ def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
 
 
 def parse_subject(request: Request, text: str, field: str = "entity") -> str:
-    """Expand a reference such as `pg/trainer` in the parameter `field` to `PodGroup/default/trainer`.
+    """Expand a query parameter such as `pg/trainer` to `PodGroup/default/trainer`.
 
-    Raises BadRequest, and Forbidden unless the user sees its namespace. That check can block.
+    Raises BadRequest, or Forbidden if the user may not see the namespace. The access check can block the
+    thread.
     """
     word, _, key = text.partition("/")
     kind = kind_named(word)

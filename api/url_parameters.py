@@ -33,9 +33,9 @@ Limit = Annotated[int, Query(ge=1, le=10_000, description="at most so many")]
 
 
 def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
-    """Parse `at`, a time, age or log position, in the parameter `field`. Raises BadRequest or Expired.
+    """Parse a URL parameter that is a time, an age or a log position. Raises BadRequest or Expired.
 
-    Expired is for the future, and for a time before the log begins unless it `may_precede` it.
+    Expired is raised for the future, and for a time before the start of the log unless `may_precede` is set.
     """
     try:
         return resolve_moment(cluster, at, may_precede=may_precede)
@@ -76,9 +76,9 @@ def check_not_future(cluster: Cluster, position: int, field: str) -> None:
 
 @contextmanager
 def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
-    """The State as of `at` and the time of that moment (µs); the State does not change in the context.
+    """Yield the cluster's State and the time (µs) as of `at`, or of now if that is None.
 
-    Raises as `parse_moment`.
+    The State does not change inside the context. Raises the errors of `parse_moment`.
     """
     if at is not None:
         then = parse_moment(cluster, at)
@@ -90,14 +90,14 @@ def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]
 
 
 def copy_of_state_as_of(cluster: Cluster, at: str | None) -> tuple[State, int]:
-    """Return a private copy of what `state_as_of` gives, for slow work that must not block the scheduler."""
+    """Return the State and time as of `at`, copied if live, so that slow work cannot block the scheduler."""
     with state_as_of(cluster, at) as (state, now):
         return state.fork(share_pods=False) if at is None else state, now
 
 
 @contextmanager
 def state_for_user(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
-    """As `state_as_of`, but yield a copy if rights must be checked: that must not block the scheduler."""
+    """Yield the State and time as of `at`; a copy for restricted users, whose access checks can block."""
     with state_as_of(cluster, at) as (state, now):
         if user_access_of(request).sees_all:
             yield state, now
@@ -107,7 +107,7 @@ def state_for_user(request: Request, cluster: Cluster, at: str | None) -> Iterat
 
 
 def parse_time(cluster: Cluster, field: str, text: str | None) -> int | None:
-    """The time in the parameter `field`, in microseconds. Raises as `parse_moment`."""
+    """Parse a URL parameter to a time in µs; None if it is absent. Raises BadRequest or Expired."""
     if text is None:
         return None
     try:

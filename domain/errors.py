@@ -15,7 +15,7 @@ class GangerError(Exception):
 
 @dataclass(frozen=True)
 class FieldError:
-    """One fault of a manifest: `field` is its path, `message` the text behind the path.
+    """A validation error of one manifest field, with the field's path and a message.
 
     `reason` is Kubernetes' cause type, such as `FieldValueInvalid`. Source: metav1.StatusCause.
     """
@@ -60,7 +60,7 @@ class BadRequest(Refused):
 
 
 class Forbidden(Refused):
-    """Admission refuses the object, for instance for a priority that no class gives."""
+    """Admission control rejects the object, for instance because no PriorityClass has its priority."""
 
     reason = "Forbidden"
 
@@ -84,19 +84,19 @@ class Conflict(Refused):
 
 
 class Invalid(Refused):
-    """The object breaks a rule; `causes` has every fault."""
+    """The object fails validation. `causes` lists all field errors."""
 
     reason = "Invalid"
 
 
 class Expired(Refused):
-    """The position asked for is not in the log: compacted, or in the future."""
+    """The requested position of the event log does not exist: it was compacted, or is in the future."""
 
     reason = "Expired"
 
 
 class PositionConflict(GangerError):
-    """The log has moved on since the caller looked; nothing was appended."""
+    """An append to the event log was rejected, because the log has changed since the caller read it."""
 
     def __init__(self, stream: str, *, expected: int, head: int) -> None:
         super().__init__(f"cluster {stream!r} is at position {head}, not at {expected}")
@@ -106,7 +106,7 @@ class PositionConflict(GangerError):
 
 
 class CorruptLog(GangerError):
-    """The log is inconsistent: it has a broken chain, a gap, or an event that cannot happen there."""
+    """The event log is inconsistent: it has a broken hash chain, a gap, or an impossible event."""
 
     def __init__(self, message: str, *, position: int | None = None) -> None:
         super().__init__(message if position is None else f"position {position}: {message}")
@@ -114,13 +114,13 @@ class CorruptLog(GangerError):
 
 
 class PluginError(GangerError):
-    """A filter of another package is enabled, and it is not installed, cannot be loaded, or has failed."""
+    """An enabled third-party filter plugin is not installed, cannot be loaded, or has failed."""
 
 
 class Unfoldable(GangerError):
-    """A request's events would make the log unreadable, a defect of ganger; nothing was appended.
+    """A request's events cannot be applied to the state, so none was stored. This is a bug in ganger.
 
-    `index` is that of the event in its batch.
+    `index` is the position of the failing event in its batch.
     """
 
     def __init__(self, message: str, index: int) -> None:

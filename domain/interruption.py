@@ -11,6 +11,9 @@ CHECKS: Final[list[Callable[[], None]]] = []
 
 
 def check_for_interrupt() -> None:
-    """Run the checks, which may raise. Call it before a costly step, when no cache is half filled."""
+    """Run the registered cancellation callbacks, which raise to abort the work.
+
+    Call it before a costly step, and never while a cache is half filled.
+    """
     for check in CHECKS:
         check()

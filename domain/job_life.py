@@ -52,9 +52,9 @@ class WaitDurations(NamedTuple):
 
 
 class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
-    """A job's state, and when it was first `admitted`, `bound` and `started`.
+    """A job's current state, and the times when it was created, admitted, bound, started and ended.
 
-    Each is None until then, and so are all later ones. A job can have `ended` without a start.
+    A time is None until the job first reaches that state. A job can end without having started.
     """
 
     created: int
@@ -65,7 +65,7 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
     ended: int | None = None
 
     def move_to(self, stage: JobState, at: int) -> None:
-        """Move to `stage` through the states that lie between, all `at` one time."""
+        """Move the job to a new state, recording the same time for any states that it passes through."""
         while self.stage is not stage:
             is_next = stage in TRANSITIONS[self.stage]
             self.stage = stage if is_next else JobState((self.stage + 1) % len(JobState))
@@ -74,14 +74,17 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
                 setattr(self, field, at)
 
     def forget_reaching_state(self, stage: JobState) -> None:
-        """Forget that the job has reached `stage` or a later state, since it never did."""
+        """Undo a wrongly recorded state: clear its timestamp and those of the later states."""
         self.stage = self.stage if self.stage is JobState.ENDED else min(self.stage, JobState(stage - 1))
         for each, field in _FIRST_TIME.items():
             if each >= stage:
                 setattr(self, field, None)
 
     def with_ascending_timestamps(self) -> "JobLifecycle":
-        """A copy whose times ascend. Objects have only whole seconds, and a log can learn of a step late."""
+        """Return a copy with the timestamps clamped into chronological order.
+
+        They can be out of order because Kubernetes records whole seconds, and the log can see a change late.
+        """
         created, admitted, bound, started = self.created, self.admitted, self.bound, self.started
         if started is not None:
             started = max(started, created)
@@ -93,7 +96,7 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
         return JobLifecycle(created, self.stage, admitted, bound, started, ended)
 
     def wait_durations(self, now: int) -> WaitDurations:
-        """Return the parts of the job's wait: up to its start, or else its end, or else `now`."""
+        """Split the job's wait into queue, scheduling and startup time, up to its start, end or `now`."""
         stop = self.started
         if stop is None:
             stop = max(self.created, now if self.ended is None else self.ended)
@@ -103,7 +106,7 @@ class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
 
 
 def job_state_of(needs: int, on_nodes: int, running: int, *, is_gated: bool = False) -> JobState:
-    """Return the state of a live job that `needs` so many Pods. Succeeded Pods are in both counts."""
+    """Derive an unfinished job's state from its needed, bound and running Pods, counting succeeded ones."""
     needs = max(needs, 1)
     if is_gated and on_nodes < needs:
         return JobState.QUEUED
@@ -122,9 +125,10 @@ def min_pods_of_tree(tree: Tree) -> int:
 
 
 def count_missing_pods(tree: Tree, members: Callable[[str], int]) -> int:
-    """Count the Pods that `tree` still needs. `members` gives their number for each PodGroup's key.
+    """Count how many more Pods a tree of PodGroups needs to reach its minimum.
 
-    A composite takes the groups that lack the fewest. A group that does not exist yet lacks one Pod.
+    `members` returns a PodGroup's current Pod count. A composite counts the child groups that lack the fewest
+    Pods, and one Pod for each required child that does not exist yet.
     """
     needs = max(tree.group.min_count, 1)
     if tree.group.kind == POD_GROUP:

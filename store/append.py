@@ -26,11 +26,11 @@ Guard = Callable[[Sequence[StoredEvent]], bool]
 
 
 class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
-    """Events to append together, with conditions.
+    """Events to append atomically, with the preconditions of the append.
 
-    `at` is the caller's time in microseconds. `expected` is the head that the caller has seen, `epoch` that
-    of its lease. `guard` is called with the events after `snapshot_position`, if there are any. A batch with
-    an idempotency key that was used before gets the result of the first one.
+    `at` is the caller's time in microseconds. The log must still end at position `expected`, and the caller's
+    lease `epoch` must be current. `guard` must accept any events appended after `snapshot_position`. A batch
+    that repeats an idempotency key gets the result of the first one.
     """
 
     drafts: Sequence[Draft]
@@ -72,7 +72,7 @@ class StreamHistory(Protocol):
     """Read access to a stream's stored events and idempotency keys, which an append checks."""
 
     def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
-        """The batch that was appended with `key`, None if there is none."""
+        """Return the earlier append that used this idempotency key; None if the key is unused."""
         ...
 
     def events_after(self, after: int) -> Sequence[StoredEvent]: ...
@@ -124,7 +124,7 @@ class PendingRows:
         )
 
     def _index_subjects(self, position: int, subjects: Sequence[str], objects: int) -> int:
-        """Index an event by subject. New subjects get the ids after `objects`. Returns the newest id."""
+        """Add an event's subject index rows, giving new subjects an id; return the highest id."""
         stream_id, known, new_ids = self.head.id, self._known, self.new_ids
         for subject in subjects:
             object_id = known.get(subject) or new_ids.get(subject)
@@ -137,7 +137,7 @@ class PendingRows:
 
 
 class PendingAppends(PendingRows):
-    """Batches that are being appended, one after the other. `past` is what is stored up to `head`."""
+    """The batches of one append transaction, checked and turned into rows that are not yet written."""
 
     def __init__(self, stream: str, head: StreamRow, known: Mapping[str, int], past: StreamHistory) -> None:
         super().__init__(stream, head, known)
@@ -185,7 +185,7 @@ class PendingAppends(PendingRows):
         return self._past.find_idempotency_key(key)
 
     def _events_after(self, after: int) -> Sequence[StoredEvent]:
-        """The events after `after`: those stored before, then those of this transaction."""
+        """Return the events after a position, both the stored ones and this transaction's unwritten ones."""
         start = self._before.position
         added = [
             self._event_at(position) for position in range(max(after, start) + 1, self.head.position + 1)

@@ -29,7 +29,7 @@ def read_log_start(connection: Connection, stream: str) -> tuple[LogStart, bytes
 def read_carried_event_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
     """Return the checksums of the old events that pruning retained, by position; None if never pruned.
 
-    Other events before its beginning are about to be deleted. Raises CorruptLog.
+    Any other event before the start of the log is about to be deleted. Raises CorruptLog.
     """
     query = select(beginnings.c.carried).select_from(_WITH_STREAMS).where(streams.c.name == stream)
     listed = connection.scalar(query)
@@ -46,7 +46,7 @@ def write_log_start(
     start_hash: bytes,
     checksums: Mapping[int, int] | None = None,
 ) -> None:
-    """Insert the row that records where a stream starts. `checksums` list the retained old events."""
+    """Insert the row that records where a stream starts, with checksums of retained older events."""
     connection.execute(
         insert(beginnings).values(
             stream_id=stream_id,

@@ -20,10 +20,10 @@ from ganger.store.chain import LogHead, StoredEvent
 
 
 class StateLine(msgspec.Struct, frozen=True, kw_only=True):
-    """The State at which a log begins: `state` as encoded in the program's `format`, base64 in JSON.
+    """The encoded cluster State at which a partial log begins, stored as one JSON line.
 
-    `position` and `at` are those of the last event before the window. The fields are in the order of the
-    line.
+    `format` is the version of the State's encoding. `position` and `at` are those of the last omitted event.
+    The fields are declared in their JSON order.
     """
 
     at: int
@@ -53,7 +53,7 @@ class LogStartWithEvents(LogStart, frozen=True):
     carried: Sequence[bytes] = ()
 
     def lines_with_hashes(self) -> Iterator[tuple[bytes, bytes]]:
-        """Every line with its hash in the chain of the beginning, the State first."""
+        """Yield the State line, then each retained older event's line, each with its chained hash."""
         digest = GENESIS
         for line in (self.line, *self.carried):
             digest = chained_hash(digest, line)
@@ -78,5 +78,5 @@ def parse_state_line(line: bytes) -> StateLine:
 
 
 def event_checksum(event: StoredEvent) -> int:
-    """Return the event's CRC32, by which a damaged event that pruning retained is identified."""
+    """Return the event's CRC32, used to detect damage to old events that pruning retained."""
     return zlib.crc32(event.line + event.hash)

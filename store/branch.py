@@ -28,9 +28,9 @@ _time = attrgetter("at")
 
 
 class Branch(EventLog):
-    """A log that continues `trunk` after `position`. Not to be shared between threads.
+    """An in-memory fork of an event log (`trunk`) at a given position. Not thread-safe.
 
-    `base` is the last common event. Raises StoreError if `trunk` has no such position.
+    `base` is the last common event. Raises StoreError if the trunk has no such position.
     """
 
     def __init__(self, trunk: EventLog, position: int) -> None:
@@ -44,7 +44,7 @@ class Branch(EventLog):
         """Positions of the events about an object, by its id."""
 
     def branch_events(self) -> Sequence[StoredEvent]:
-        """The events of this branch, without those of `trunk`."""
+        """Return only the events appended since the branch point."""
         return self._own
 
     def is_fork(self) -> bool:
@@ -132,7 +132,7 @@ class Branch(EventLog):
         return self._concat_events(older, own, limit, newest_first=newest_first)
 
     def head(self) -> LogHead:
-        """The newest event of this branch, or the last common one."""
+        """Return the position, hash and time of the newest event; the branch point if none was added."""
         return LogHead(self._row.position, self._row.hash, self._row.at_us)
 
     def position_at(self, at: int) -> int:
@@ -166,10 +166,7 @@ class Branch(EventLog):
 
 
 class BranchSnapshots(Snapshots):
-    """The snapshots of a branch: `body` at its first position, before that those of the other log.
-
-    `save` does nothing.
-    """
+    """Read-only State snapshots of a branch: one at the branch point, and the parent log's older ones."""
 
     def __init__(self, branch: Branch, body: bytes, *, format: int) -> None:  # noqa: A002
         trunk = branch.trunk

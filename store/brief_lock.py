@@ -11,7 +11,10 @@ from ganger.store.log import EventLog
 
 @contextmanager
 def lock_stream_briefly(log: EventLog) -> Iterator[Connection]:
-    """Lock the stream for one transaction, then pause as long: SQLite has no queue for processes."""
+    """Lock the stream for one transaction, then sleep equally long so that other processes can write.
+
+    SQLite does not queue the processes that wait for its lock.
+    """
     with log.store.write_transaction() as connection:
         log.store.backend.lock_stream(connection, log.stream)
         since = time.monotonic()

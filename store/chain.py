@@ -31,7 +31,7 @@ EMPTY_HEAD = LogHead(0, GENESIS, 0)
 
 
 class ChainChecker:
-    """Checks a log from any position on, and finds the first event that cannot be right.
+    """Verifies the hash chain and order of a log's events, one by one, from any starting position.
 
     A log that is checked from the middle on may begin in the middle of a batch.
     """
@@ -42,11 +42,11 @@ class ChainChecker:
 
     @property
     def head(self) -> LogHead:
-        """The newest event that was checked, at first the one before the start."""
+        """The position, hash and time of the last verified event; initially the starting point."""
         return LogHead(self._position, self._hash, self._at)
 
     def check(self, event: StoredEvent) -> Envelope:
-        """Check `event` as the next one and return its envelope. Raises CorruptLog, with a position."""
+        """Verify the log's next event and return its decoded envelope. Raises CorruptLog."""
         position, kind, at, line, digest = event
         expected = self._position + 1
         if position != expected:

@@ -55,8 +55,7 @@ class ChangeFeed:
     def subscribe(self, callback: Callable[[str, int], None]) -> Callable[[], None]:
         """Call `callback(stream, position)` when a stream has grown, until the returned function is called.
 
-        `callback` must not block. It is also called for earlier growth that `last_reported_position` does not
-        show yet.
+        `callback` must not block. It may also be called for events appended before it subscribed.
         """
         key = object()
         with self._lock:
@@ -69,7 +68,7 @@ class ChangeFeed:
         return lambda: self._unsubscribe(key)
 
     def last_reported_position(self, stream: str) -> int:
-        """Return 0 if nothing was reported for `stream`."""
+        """Return the stream's newest position that subscribers were notified of; 0 if none."""
         return self._positions.get(stream, 0)
 
     def announce_append(self, stream: str, position: int) -> None:
@@ -81,7 +80,7 @@ class ChangeFeed:
                     self._running[1].send(b"!")
 
     def reset_rewound_streams(self) -> list[str]:
-        """Correct the positions of streams that went back, and return those streams. Raises StoreError."""
+        """Reset the cached positions of streams that lost events; return their names. Raises StoreError."""
         with self._lock:
             reported = dict(self._positions)
         heads = dict(self._ask()) if reported else {}
@@ -125,7 +124,7 @@ class ChangeFeed:
                     retry_s = min(2 * retry_s, _RETRY_S[1])
 
     def _poll_positions(self, woken: socket.socket, pause_s: float) -> None:
-        """Report streams that have grown, by their positions, then wait for `pause_s` seconds."""
+        """Query the position of every stream, notify subscribers of new events, then pause."""
         try:
             self._notify_subscribers(self._ask())
             self.failure = None

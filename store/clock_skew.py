@@ -23,7 +23,7 @@ log = logging.getLogger("ganger.store")
 
 
 class ClockSkew:
-    """Detects that this machine's clock differs from the database's, which `ask` reads (None: same)."""
+    """Detects skew between the local clock and the database's. `ask` is None if they are one clock."""
 
     def __init__(self, ask: Now | None) -> None:
         self._ask = ask
@@ -33,10 +33,9 @@ class ClockSkew:
         """Whether `raise_if_skewed` warns of a large jump, since there is no other clock to compare with."""
 
     def measure_skew(self, wall: Now) -> int:
-        """Return by how many microseconds `wall` is ahead of the database; negative: behind it.
+        """Return how many microseconds the local clock is ahead of the database's; negative if behind.
 
-        The database reads its clock between question and answer. A difference within that time does not
-        count.
+        A difference within the round trip of the query counts as 0.
         """
         if self._ask is None:
             return 0
@@ -44,9 +43,10 @@ class ClockSkew:
         return 0 if before <= there <= after else (before + after) // 2 - there
 
     def raise_if_skewed(self, wall: Now, steady: Now) -> None:
-        """Raise ClockWrong if `wall` is more than a minute off. `steady` is a clock that is never changed.
+        """Raise ClockWrong if the local wall clock differs from the database's by more than a minute.
 
-        The database is asked once a minute, and when `wall` was changed.
+        The database is queried once a minute, and whenever the wall clock jumps against the monotonic clock
+        `steady`.
         """
         now = steady()
         offset = wall() - now

@@ -59,7 +59,7 @@ class Store:
 
     @contextmanager
     def read_transaction(self) -> Iterator[Connection]:
-        """A transaction that reads one state of the store. Raises StoreError."""
+        """Open a read transaction that sees a consistent snapshot. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
         with self.translate_errors(), transaction as connection:
             if self.older_revision and self.older_revision != schema_revision.read_version_table(connection):
@@ -87,11 +87,11 @@ class Store:
             yield connection
 
     def stream_reader(self, stream: str) -> StreamReader:
-        """Return the SQL reader for an EventLog, which thus need not import SQLAlchemy itself."""
+        """Return the stream's SQL reader, so that EventLog need not import SQLAlchemy."""
         return StreamReader(stream)
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write `rows` without a lock; False if the head has moved. Raises StoreError."""
+        """Write the rows without a lock; False if the stream has changed meanwhile. Raises StoreError."""
         self._check_writable()
         with self.translate_errors():
             return self.backend.write_if_head_unchanged(rows)
@@ -109,7 +109,7 @@ class Store:
             raise self.backend.translate_error(error, self.where) from error
 
     def recreate_file_if_removed(self) -> None:
-        """Create the SQLite file again if it is gone, and was to be created at first. Raises StoreError."""
+        """Recreate a deleted SQLite file, if the store was opened with `create`. Raises StoreError."""
         file = self.backend.file if isinstance(self.backend, SQLite) else None
         if self._creates and file is not None and file.current_inode() is None:
             file.may_create = True
@@ -134,7 +134,7 @@ class Store:
 
 
 class SchemaVersions(NamedTuple):
-    """The revision of a store, None without tables, and the revision that this program needs."""
+    """A store's schema revision (None if it has no tables), and the revision that ganger needs."""
 
     current: str | None
     wanted: str
@@ -176,7 +176,7 @@ def schema_versions(location: str) -> SchemaVersions:
 
 
 def is_current_and_writable(location: str) -> bool:
-    """Whether a reader may open the store for writing: it is current, not read-only, and on no full disk.
+    """Return whether the store has the current schema, is not read-only, and its disk is not full.
 
     Raises StoreError.
     """

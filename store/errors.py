@@ -48,7 +48,7 @@ class ConnectionLost(StoreUnavailable):
 
 
 class StoreWentBack(StoreError):
-    """The store has lost commits that this process has seen, so results derived from them are void."""
+    """The store lost commits that this process has already read, so its cached results are invalid."""
 
 
 class StoreRemoved(StoreWentBack):
@@ -60,7 +60,7 @@ class ClockWrong(StoreError):
 
 
 class StaleEpoch(StoreError):
-    """Another process has taken over the lease. Nothing was appended with the old one."""
+    """Another process has taken over the scheduler lease, so this append was rejected."""
 
     def __init__(self, stream: str, *, epoch: int, current: int) -> None:
         super().__init__(
@@ -72,7 +72,7 @@ class StaleEpoch(StoreError):
 
 
 class LeaseHeld(StoreError):
-    """Another worker is active on the stream."""
+    """Another running scheduler holds the cluster's lease."""
 
     def __init__(self, stream: str, *, holder: str) -> None:
         super().__init__(f"cluster {stream!r} already has a running scheduler: {holder}")
@@ -81,7 +81,7 @@ class LeaseHeld(StoreError):
 
 
 class CommitConflict(StoreError):
-    """Events after the decision's snapshot change something that it depends on. Nothing was appended."""
+    """A scheduling decision was invalidated by events appended since it was made. Nothing was appended."""
 
     def __init__(self, stream: str, *, snapshot_position: int, head: int) -> None:
         super().__init__(

@@ -7,10 +7,10 @@ from types import TracebackType
 
 
 class FairLock:
-    """A re-entrant lock with a queue.
+    """A re-entrant lock that threads acquire in first-come, first-served order.
 
-    A lock of Python goes to the fastest thread, which is usually the one that has just released it. A busy
-    worker would block all other threads for as long as it has work.
+    Python's own locks usually go to the thread that has just released them, so a busy worker would starve the
+    other threads.
     """
 
     def __init__(self) -> None:
@@ -50,7 +50,7 @@ class FairLock:
         return False
 
     def _leave_queue(self, me: int, turn: "threading.Lock") -> None:
-        """Stop waiting, and pass the lock on if it has just come."""
+        """Remove this thread from the wait queue; if it has just been granted the lock, release it."""
         with self._guard:
             if self._owner != me:
                 self._queue.remove((me, turn))
@@ -58,7 +58,7 @@ class FairLock:
         self.release()
 
     def release(self) -> None:
-        """Release the lock; as often as it was acquired. Then the next thread gets it."""
+        """Undo one `acquire`. The last release hands the lock to the next waiting thread."""
         if self._owner != threading.get_ident():
             raise RuntimeError("only the thread that has the lock can release it")
         self._depth -= 1

@@ -20,9 +20,9 @@ log = logging.getLogger("ganger.store")
 
 
 class HealthChecker:
-    """Calls `check`, which raises an error if something is wrong, in a thread until `close`.
+    """Runs a health check periodically in a background thread, and remembers its latest error.
 
-    `steady` is a clock in seconds.
+    `check` raises an error on failure. `steady` is a monotonic clock in seconds.
     """
 
     def __init__(self, check: Callable[[], None], *, steady: Callable[[], float] = time.monotonic) -> None:

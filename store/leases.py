@@ -25,7 +25,7 @@ UNSETTLED = 0
 
 @dataclass(frozen=True, slots=True)
 class Lease:
-    """The right to commit to `stream` under `epoch`."""
+    """A process's exclusive right to commit to a stream, with the epoch that fences earlier holders."""
 
     stream: str
     holder: str
@@ -63,7 +63,7 @@ _LEASE_STATUSES = select(
 def leases_of_streams_with_work(store: Store) -> list[LeaseStatus]:
     """Return the lease status of each stream with events that a scheduler may still have to handle.
 
-    Those of a recorder are left out: their lease is for the scheduler of the real cluster.
+    Streams recorded from a real cluster are left out: their lease is for that cluster's scheduler.
     """
     is_recorded = exists().where(recorder_pages.c.stream_id == streams.c.id)
     query = _LEASE_STATUSES.where(streams.c.position != streams.c.settled, ~is_recorded)
@@ -117,8 +117,8 @@ def renew(store: Store, lease: Lease) -> None:
 def release(store: Store, leases: Mapping[Lease, int]) -> None:
     """Release the leases of one process, so that others need not wait. Lost leases are not changed.
 
-    The value of each lease is the position up to which its stream is settled: no event up to there needs
-    work, now or later. It is `UNSETTLED` if there is work left.
+    `leases` maps each lease to the position up to which no event of its stream needs work, now or later; or
+    to `UNSETTLED` if work is left.
     """
     if not leases:
         return

@@ -41,7 +41,7 @@ def is_sqlite_file(path: Path) -> bool:
 
 
 def parse_location(location: str) -> URL:
-    """The URL for `location`. Raises StoreError, whose message has no password."""
+    """Parse a store's path or connection string to a URL. Raises StoreError, with passwords masked."""
     if not location:
         raise StoreError("the store location is empty: give a path or a database URL")
     if _POSTGRES_LOCATION.match(location):

@@ -60,10 +60,10 @@ append."""
 
 
 class EventLog:
-    """The log of `stream` in `store`, which may not exist yet. Safe to share between threads.
+    """The append-only event log of one stream, which need not exist yet. Thread-safe.
 
-    If it `is_followed`, then `head`, `read` and appends raise StoreWentBack from the moment at which the
-    store lacks an event that was seen through this object.
+    With `is_followed`, `head`, `read` and appends raise StoreWentBack once the store has lost an event that
+    this object has already seen.
     """
 
     _is_followed = False
@@ -172,7 +172,7 @@ class EventLog:
         return outcomes
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
-        """The events after `after` up to `until`, or up to the current head, in order; 0: from the first one.
+        """Yield the events in a range of positions, in order; by default from the first to the newest.
 
         One page of events is in memory at a time. Raises CorruptLog where a position is missing, Expired if
         the log begins later.
@@ -205,7 +205,7 @@ class EventLog:
         return next(iter(self.events_at_positions([min(position, MAX_POSITION)])), None)
 
     def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
-        """The events at those of `positions` that exist, in the order of the log."""
+        """Return the events at the given positions, in log order, skipping missing ones."""
         wanted = sorted(set(positions))
         with self._read_transaction() as connection:
             return [
@@ -223,16 +223,16 @@ class EventLog:
         limit: int | None = None,
         newest_first: bool = False,
     ) -> Iterator[StoredEvent]:
-        """The events about `subject`, after `after` and up to `until`, at most `limit` of them.
+        """Yield the events about one object, optionally limited by position range and count.
 
-        The cost depends on their number, not on the length of the log.
+        The cost depends on the number of such events, not on the length of the log.
         """
         yield from self._read_matching_events({"subject": subject}, after, until, limit, newest_first)
 
     def events_with_their_subject(
         self, names: Sequence[str], *, until: int
     ) -> Iterator[tuple[str, StoredEvent]]:
-        """Yield the subject and event for all events about `names`, in few queries.
+        """Yield (subject, event) for every event about the named objects, using batched queries.
 
         The events of one subject are in order.
         """
@@ -246,10 +246,10 @@ class EventLog:
     def search_object_keys(
         self, kind: str, part: str, *, page: int, newest_first: bool = False
     ) -> Iterator[str]:
-        """Yield the keys that contain `part`, of all objects of `kind` in the log.
+        """Yield the keys (`namespace/name` or `name`) of the objects of a kind that contain a substring.
 
-        A key is `namespace/name`, or `name`. By default the shortest come first. Each query reads all objects
-        of this kind. So only the first is for `page` keys, and each further one is for eight times as many.
+        By default the shortest come first. Each query scans all objects of the kind, so the first fetches
+        `page` keys and each later one eight times as many.
         """
         yielded: set[str] = set()
         while True:
@@ -283,7 +283,7 @@ class EventLog:
         return self.head_before_start().position
 
     def head_before_start(self) -> LogHead:
-        """The event before the first one, whose hash the log continues. It moves when the log is pruned."""
+        """Return the position, hash and time that precede the first event. Pruning advances them."""
         with self._read_transaction() as connection:
             return self._reader.start_and_head(connection)[0]
 
@@ -313,7 +313,7 @@ class EventLog:
             )
 
     def head(self) -> LogHead:
-        """The newest event; position 0 if there is none."""
+        """Return the position, hash and time of the newest event; position 0 if the log is empty."""
         seen = self.seen.head
         with self._translate_store_removal(), self.store.read_transaction() as connection:
             head = self._reader.head(connection)
@@ -321,8 +321,7 @@ class EventLog:
             return head
 
     def position_at(self, at: int) -> int:
-        """The last position whose time is not after `at` (microseconds). If all events are later, the
-        position before the first one: 0 in a whole log."""
+        """Return the last position at or before a time (µs); if none, the one before the first event."""
         with self.store.read_transaction() as connection:
             low, high = (each.position for each in self._reader.start_and_head(connection))
             while low < high:
@@ -339,7 +338,7 @@ class EventLog:
     def _try_append_without_lock(
         self, batches: Sequence[EventBatch], expected: int | None
     ) -> list[AppendOutcome] | None:
-        """Append, assuming that the head has not moved; None, and nothing appended, if it may have moved."""
+        """Append optimistically at the cached head; None, with nothing written, if a lock is needed."""
         if self._head is None or expected not in (None, self._head.position):
             return None
         if self.seen.loss is not None or self.seen.head.position > self._head.position:
@@ -365,7 +364,10 @@ class EventLog:
         catch_up: CatchUp | None = None,
         lost: _PendingWrite | None = None,
     ) -> list[AppendOutcome]:
-        """Append under the stream's lock. If the `lost` write did commit, return its outcomes instead."""
+        """Append under the stream's lock, and return each batch's outcome.
+
+        `lost` is an earlier try whose connection broke. If that try did commit, its outcomes are returned.
+        """
         with self.store.write_transaction() as connection:
             head = self.store.backend.lock_stream(connection, self.stream)
             self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
@@ -425,7 +427,7 @@ class EventLog:
 
     @contextmanager
     def _reuse_connection(self, connection: "Connection") -> Iterator[None]:
-        """Let this thread read with `connection`. While it uses this one, a second one may not be free."""
+        """Make this thread's reads use its open write connection, since the pool may have no other."""
         self._locked = threading.get_ident(), connection
         try:
             yield
@@ -441,7 +443,7 @@ class EventLog:
     def _prepare_rows_and_outcomes(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
-        """The rows for `batches` after `head`, and the result of each batch if they are written."""
+        """Build the rows that append the batches, and each batch's result or error. Writes nothing."""
         self._load_object_ids(head, batches, connect)
         pending = PendingAppends(
             self.stream, head, self._known, _StoredHistory(self._reader, head.id, connect)
@@ -451,7 +453,7 @@ class EventLog:
     def _load_object_ids(
         self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> None:
-        """Load the ids of subjects that may have one in the stream and are not in memory."""
+        """Fetch the stored ids of the objects that the batches name, unless they are already cached."""
         if len(self._known) > MAX_CACHED_IDS or head.forgotten != self._forgotten:
             self._known, self._forgotten = {}, head.forgotten
         if len(self._known) >= head.objects - head.forgotten:
@@ -469,7 +471,7 @@ class EventLog:
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
     def _read_page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
-        """The next events after `after`, at most `PAGE`, none after `until`."""
+        """Return the next page of events in a range of positions, at most `PAGE` of them."""
         return (
             [] if after >= until else self._reader.events_between(connection, after, min(until, after + PAGE))
         )
@@ -488,7 +490,7 @@ class EventLog:
     def _read_matching_events(
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
-        """The events with the `subject` or the `type` in `what`, or all events, page by page."""
+        """Yield the events that match a subject or type filter (empty: all), reading page by page."""
         low, high = min(after, MAX_POSITION), MAX_POSITION if until is None else min(until, MAX_POSITION)
         left = limit
         while left is None or left > 0:
@@ -538,7 +540,7 @@ def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> Append
 
 
 def _first_missing_position(page: Sequence[StoredEvent], after: int, until: int) -> int | None:
-    """The first position that is missing in `page`, the events after `after`."""
+    """Return the first position missing from a page of consecutive events; None if there is no gap."""
     size = min(until - after, PAGE)
     if len(page) == size and page[-1].position == after + size:
         return None

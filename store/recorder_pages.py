@@ -28,10 +28,10 @@ _ADD: Final = insert(pages)
 
 
 class RecorderResumeState:
-    """A recorder's saved state for `stream`, in pages. Raises Forbidden once another has taken over.
+    """The saved state from which a cluster recorder resumes, stored as numbered pages.
 
-    With a `lease_epoch`, raises StaleEpoch once the lease has another. Raises StoreWentBack if a committed
-    page is gone: the next page would build on it.
+    Methods raise Forbidden once another recorder has taken over, StaleEpoch if `lease_epoch` is given and
+    outdated, and StoreWentBack if a committed page is gone.
     """
 
     def __init__(self, store: Store, stream: str, lease_epoch: int | None = None) -> None:
@@ -44,12 +44,15 @@ class RecorderResumeState:
         self._compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
 
     def mark_stream_recorded(self, connection: Connection, *, at: int) -> None:
-        """Mark the stream as a recorder's, in the transaction of its first event."""
+        """Mark the stream as recorded from a real cluster, in the transaction of its first event."""
         self._lock_stream(connection)
         self._insert_page(connection, 0, at, b"")
 
     def fence_earlier_recorders(self) -> int:
-        """Start a new epoch, and return the time of the last page. Raises Forbidden if there is none."""
+        """Take over the stream, so that earlier recorders cannot write; return the time of the last save.
+
+        Raises Forbidden if no recorder has written this stream.
+        """
         with self._store.write_transaction() as connection:
             self._lock_stream(connection)
             newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
@@ -64,7 +67,7 @@ class RecorderResumeState:
         return int(newest.at_us)
 
     def read_pages(self) -> Iterator[bytes]:
-        """All pages in order, after any transaction of a lost connection has ended."""
+        """Return the saved pages in order, decompressed, first waiting for any write still in flight."""
         with self._store.write_transaction() as connection:
             self._lock_stream(connection)
             self._next_page_number(connection)
@@ -72,7 +75,7 @@ class RecorderResumeState:
         return map(zstandard.ZstdDecompressor().decompress, filter(None, bodies))
 
     def add_page(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
-        """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
+        """Save a page of state under the caller's stream lock. A `complete` page replaces all others."""
         if self._lease_epoch is not None:
             self._lock_stream(connection)
         number = self._added = self._next_page_number(connection)

@@ -30,7 +30,7 @@ _MODULUS: Final = 2**32
 
 
 class CachedReport(NamedTuple):
-    """The checkpoint after the event at `position`: its `body`, and the bodies of `jobs`."""
+    """A report's saved intermediate state at a log position, with its encoded finished jobs."""
 
     position: int
     body: bytes
@@ -38,9 +38,9 @@ class CachedReport(NamedTuple):
 
 
 class ReportCache:
-    """The stored report checkpoint and finished jobs of a `log` that starts after position `begins`.
+    """Stores a report's checkpoint and finished jobs, so that the next report need not replay the log.
 
-    `format` is the caller's number for what is in the bodies.
+    `begins` is the position before the log's first event. `format` is the version of the caller's encoding.
     """
 
     def __init__(self, log: EventLog, *, begins: int, format: int) -> None:  # noqa: A002 — the word for it
@@ -82,7 +82,7 @@ class ReportCache:
         return CachedReport(saved.position, zstandard.decompress(saved.body), [body for _, body in rows])
 
     def estimate_job_count(self, since: int) -> int:
-        """Estimate how many jobs `load` returns for `since`. Raises StoreError."""
+        """Estimate how many cached jobs were active at or after a given time. Raises StoreError."""
         with self._log.store.read_transaction() as connection:
             own = jobs.c.stream_id == _stream_id(connection, self._log)
             return connection.scalar(select(func.count()).where(own, jobs.c.last_us >= since)) or 0
@@ -91,7 +91,7 @@ class ReportCache:
         self._count = self._sum = 0
 
     def save(self, position: int, chain_hash: bytes, body: bytes, new: Sequence[tuple[int, bytes]]) -> bool:
-        """Move the checkpoint to `position`, and add the `new` jobs, each as its latest time and its body.
+        """Save a new checkpoint, and add the newly finished jobs, given as (last activity time, body).
 
         False, and nothing is written, if another process has saved or pruned since `load`. Raises StoreError.
         """
@@ -133,7 +133,7 @@ class ReportCache:
 
 
 def delete_unused_job_rows(log: EventLog) -> None:
-    """Delete the rows that no checkpoint counts, from the last one down. Raises StoreError."""
+    """Delete the cached job rows that the current report checkpoint does not cover. Raises StoreError."""
     while True:
         with log.store.read_transaction() as connection:
             stream_id = _stream_id(connection, log)

@@ -10,10 +10,10 @@ from ganger.domain.log.hash_chain import GENESIS
 
 
 class StreamRow(msgspec.Struct, frozen=True):
-    """The head of a stream as an append needs it: one row, read under its lock.
+    """A stream's row in the database: its newest position, hash and time, and its lease epoch.
 
-    `objects` counts the objects that events of the stream have been about. Their ids run from 1 to it.
-    `forgotten` of them were pruned: such an object gets a new id if an event names it again.
+    `objects` is the highest object id assigned so far. `forgotten` counts the ids that pruning deleted; such
+    an object gets a new id if an event names it again.
     """
 
     id: int
@@ -42,7 +42,7 @@ KeyRow = tuple[int, str, int, int, bytes]
 
 
 class RowsToWrite(msgspec.Struct, frozen=True):
-    """The rows that one transaction adds to `stream`: `before` and `after` are its head."""
+    """The rows that one transaction adds to a stream, with the stream's head before and after."""
 
     stream: str
     before: StreamRow

@@ -54,9 +54,9 @@ class TimelineSampleCache:
                 connection.execute(insert(samples), rows)
 
     def load(self, first: int, last: int, *, every: int) -> list[Sample]:
-        """The valid samples at positions from `first` to `last`, in order.
+        """Return the valid cached samples in a range of log positions, in order.
 
-        Those between whose two events there is no multiple of `every` microseconds are left out.
+        Only samples whose time span includes a multiple of `every` microseconds are returned.
         """
         columns = (samples.c.position, samples.c.at_us, samples.c.next_us, samples.c.body)
         same = and_(events.c.stream_id == samples.c.stream_id, events.c.position == samples.c.position)

@@ -95,7 +95,7 @@ def _alembic_scripts() -> "ScriptDirectory":
 
 
 def emulate_current_schema(engine: Engine, connection: Connection) -> None:
-    """Let all later queries of `engine` see today's tables in the database of `connection`."""
+    """Rewrite the engine's later SELECTs so that an older database appears to have the current schema."""
     stand_ins = ", ".join(_compatibility_ctes(connection))
 
     def prepend_ctes(statement: str, parameters: object, **_: object) -> tuple[str, object]:

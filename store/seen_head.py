@@ -28,10 +28,10 @@ class RewindDetector:
     def check_not_rewound(
         self, seen: LogHead, stored: LogHead, hash_at: Callable[[int], bytes | None]
     ) -> None:
-        """Raise StoreWentBack unless the log that ends with `stored` contains `seen`.
+        """Raise StoreWentBack if the stored log no longer contains the newest event that this process saw.
 
-        `seen` is `head` from before the transaction began: other threads may have seen later commits since.
-        `hash_at` is called only if another process has appended. A pruned event cannot be compared.
+        `seen` must be read before the transaction begins, since other threads may see later commits.
+        `hash_at` is called only if the log has grown. The check passes if the event was pruned.
         """
         self.raise_if_rewound()
         if stored.position < seen.position:
@@ -46,7 +46,7 @@ class RewindDetector:
         self.advance_head(stored)
 
     def advance_head(self, head: LogHead) -> None:
-        """Move on to `head`, which is committed and continues what was seen."""
+        """Remember a committed head as the newest one seen, unless a later one is already known."""
         with self._lock:
             self.head = max(self.head, head)
 
@@ -55,7 +55,7 @@ class RewindDetector:
             raise StoreWentBack(self.loss)
 
     def record_rewind(self, sign: str) -> StoreWentBack:
-        """Record that the store went back, as `sign` shows, and return the error. The first is logged."""
+        """Record that the store lost commits, log this once, and return the error to raise."""
         with self._lock:
             if self.loss is None:
                 self.loss = f"the store of cluster {self._stream!r} went back (failover or restore?): {sign}"

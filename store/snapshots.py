@@ -84,10 +84,10 @@ class Snapshots:
             self._delete(connection, stream_id, self._unneeded_positions(connection, stream_id))
 
     def load(self, at_or_before: int | None = None) -> LoadedSnapshot:
-        """The newest valid snapshot, not after `at_or_before`.
+        """Load the newest valid snapshot, optionally at or before a given position.
 
-        Invalid ones on the way there are noted, and deleted if the store can be written. All of another
-        format share one note.
+        Invalid snapshots that were skipped are listed in the result's notes, and deleted if the store is
+        writable. Those of another format version share one note.
         """
         notes: list[str] = []
         bad: list[int] = []
@@ -114,8 +114,10 @@ class Snapshots:
         return LoadedSnapshot(snapshot, notes)
 
     def read_body_or_fault(self, position: int) -> tuple[bytes | None, str | None]:
-        """The body of the snapshot at `position`, or else what is wrong with it; neither if it has another
-        format. Nothing is deleted."""
+        """Return (body, None) for a valid snapshot, (None, reason) for a bad one. Deletes nothing.
+
+        Returns (None, None) for a snapshot of another format version.
+        """
         with self._store.read_transaction() as connection:
             stream_id = self._stream_id(connection)
             row = connection.execute(_snapshot_query(stream_id or 0, position)).one_or_none()
@@ -151,7 +153,7 @@ class Snapshots:
         return list(connection.execute(query.order_by(snapshots.c.position.desc())).scalars())
 
     def _find_why_invalid(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
-        """Return None if the snapshot is valid."""
+        """Return the reason why a stored snapshot is unusable; None if it is valid."""
         if row.format != self._format:
             return f"it has format {row.format}, not {self._format}"
         if hashlib.sha256(row.body).digest() != row.digest:
@@ -189,7 +191,7 @@ class Snapshots:
 
 
 def _snapshot_query(stream_id: int, position: int) -> Select[int, bytes, bytes, bytes, bytes]:
-    """Select a snapshot with the hash of the event at its position, or None if there is no such event."""
+    """Build the query for a snapshot and the log's hash at its position (NULL if that event is gone)."""
     same = and_(events.c.stream_id == snapshots.c.stream_id, events.c.position == snapshots.c.position)
     return (
         select(

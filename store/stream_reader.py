@@ -99,7 +99,7 @@ class StreamReader:
         return LogHead(row.position, row.hash, row.at_us)
 
     def start_and_head(self, connection: Connection) -> tuple[LogHead, LogHead]:
-        """The event before the first one, and the newest."""
+        """Return the position, hash and time just before the first event, and those of the newest."""
         row = connection.execute(_BOUNDS, {"stream": self._stream}).one_or_none()
         if row is None:
             return EMPTY_HEAD, EMPTY_HEAD
@@ -136,7 +136,7 @@ class StreamReader:
         size: int,
         newest_first: bool,
     ) -> list[StoredEvent]:
-        """At most `size` events with the `subject` or the `type` in `what`; any events if it is empty."""
+        """Return one page of the events that match a subject or type filter; an empty filter matches all."""
         query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
         return _fetch_events(connection, query.backward if newest_first else query.forward, **what, **bounds)
@@ -144,17 +144,14 @@ class StreamReader:
     def positions_and_object_ids(
         self, connection: Connection, ids: Iterable[int], until: int
     ) -> list[tuple[int, int]]:
-        """Position and object id for each event up to `until` about one of the objects with `ids`."""
+        """Return (position, object id) for each event about the given objects, up to a position."""
         asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "until": until}
         return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
 
     def search_object_keys(
         self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
     ) -> list[str]:
-        """Return up to `limit` keys of objects of `kind` that contain `part`. Scans all of that kind.
-
-        This reads all objects of `kind`.
-        """
+        """Return the keys of objects of a kind that contain a substring. Scans all objects of the kind."""
         key = func.substr(objects.c.subject, len(kind) + 2)
         query = (
             select(key)
@@ -199,7 +196,7 @@ class StreamReader:
 def _fetch_events(
     connection: Connection, query: Select[int, str, int, bytes, bytes], **parameters: object
 ) -> list[StoredEvent]:
-    """Run `query`, and return its events with plain lines.
+    """Run a query, and return its events with their lines decompressed.
 
     The time to read a log depends on the work per row. So events are made from the driver's tuples, without
     SQLAlchemy's rows.

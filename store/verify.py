@@ -24,7 +24,7 @@ _REPORT_EVERY: Final = 10_000
 
 
 def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
-    """Check where the log begins and every event, and return the head.
+    """Verify the integrity of the log's start and of every event, and return the log's head.
 
     Each hash is computed again over the stored bytes. Positions, batches and times must be in order, the
     columns must agree with the lines, and the head must be the last event. `deep` also checks that the index
@@ -55,7 +55,7 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
 
 
 def verify_up_to(log: EventLog, position: int) -> LogHead:
-    """Check where the log begins and the events up to `position`; return the last. Raises CorruptLog."""
+    """Verify the log's hash chain up to a position, and return the head there. Raises CorruptLog."""
     with log.consistent_view() as now:
         checker = ChainChecker(verify_log_start(now))
         for event in now.read(checker.head.position, position):
@@ -64,7 +64,7 @@ def verify_up_to(log: EventLog, position: int) -> LogHead:
 
 
 def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
-    """The head according to the stream's row, and the position of the last event."""
+    """Return the head that the stream's row records, and the highest event position actually stored."""
     stream = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
         streams.c.name == log.stream
     )
@@ -100,9 +100,9 @@ def _check_fork_origin(log: EventLog) -> None:
 
 
 def verify_log_start(log: EventLog, on_carried: Callable[[Envelope], None] | None = None) -> LogHead:
-    """Verify the start of a frozen log, and return the head before its first event.
+    """Verify a partial log's start State and retained events; return the head before its first event.
 
-    `on_carried` gets the carried events. Raises CorruptLog.
+    `log` must be a consistent view. `on_carried` is called with each retained event. Raises CorruptLog.
     """
     with log.store.read_transaction() as connection:
         stored, checksums = (
@@ -171,7 +171,7 @@ def _check_head(reached: LogHead, claimed: LogHead, last: int) -> None:
 
 
 def _unreadable_event_error(log: EventLog, after: int, until: int, error: StoreDamaged) -> CorruptLog:
-    """Find the first unreadable event by trying each, since pages are read whole. Return its error."""
+    """Read events one by one to locate the damaged one, and return a CorruptLog for its position."""
     for position in range(after + 1, until + 1):
         try:
             if log.get(position) is not None:
@@ -183,7 +183,7 @@ def _unreadable_event_error(log: EventLog, after: int, until: int, error: StoreD
 
 
 class _SubjectIndexChecker:
-    """Collects what the index by subject should contain, and compares it with what it contains."""
+    """Verifies that the subject index has exactly the subjects that the events name."""
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
@@ -192,7 +192,7 @@ class _SubjectIndexChecker:
         self._ids = self._read_object_ids()
 
     def expect_subjects_of(self, envelope: Envelope) -> None:
-        """Note the subjects of an event. Raises CorruptLog if one is unknown."""
+        """Record an event's subjects as expected index entries. Raises CorruptLog if one has no id."""
         for subject in envelope.subjects:
             object_id = self._ids.get(subject)
             if object_id is None:

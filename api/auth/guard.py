@@ -54,7 +54,10 @@ class AuthGuard:
         await answer(scope, receive, send)
 
     async def _authorize_and_choose_app(self, scope: Scope) -> ASGIApp:
-        """Put the user's access into `scope`, and return the app that answers. Raises a Refused."""
+        """Authorize the request, store the user's rights in its scope, and return the ASGI app to call.
+
+        Raises a Refused error if the request is not allowed.
+        """
         policy, answer = access_policy_of(scope), self._app
         if policy.authority is None:
             scope[ACCESS_KEY] = UNRESTRICTED
@@ -128,7 +131,7 @@ async def _stream_while_authorized(
     check: Callable[[], None],
     now_us: Callable[[], int],
 ) -> None:
-    """Let `answer` use `send` until `check`, which has just passed, raises a Refused."""
+    """Stream a response, rechecking the user's rights every second; end it cleanly if they are lost."""
     checked_at = now_us()
 
     async def send_if_authorized(message: Message) -> None:

@@ -23,7 +23,7 @@ class BadServerOptions(GangerError):
 
 @contextmanager
 def access_policy_from_options(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
-    """The policy for a server of `cluster`. Raises BadServerOptions, BadTokenFile and ClusterError."""
+    """Yield the access policy for the options. Raises BadServerOptions, BadTokenFile, ClusterError."""
     _check_tls(options.tls_cert, options.tls_key)
     if options.token_audiences and options.auth != KUBERNETES:
         raise BadServerOptions("--token-audience is only for --auth kubernetes")
@@ -41,7 +41,7 @@ def access_policy_from_options(options: ServerOptions, cluster: str) -> Iterator
 
 
 def require_auth_if_exposed(options: ServerOptions, address: str) -> None:
-    """Raise BadServerOptions if other machines reach the IP `address`, and `options` have no `auth`."""
+    """Raise BadServerOptions if the server listens on a non-loopback address without `--auth`."""
     if ip_address(address).is_loopback:
         return
     if options.auth is None:

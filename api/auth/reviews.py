@@ -39,7 +39,7 @@ log = logging.getLogger("ganger.auth")
 
 
 class TtlCache(Generic[Value]):
-    """Caches the `most` newest values, each for `keep_us`. Any thread can use it."""
+    """A thread-safe cache of bounded size, whose values expire after a fixed time."""
 
     def __init__(self, most: int, keep_us: int, now_us: Callable[[], int]) -> None:
         self._keep_us = keep_us
@@ -47,7 +47,7 @@ class TtlCache(Generic[Value]):
         self._kept: BoundedStore[tuple[int, Value]] = BoundedStore(most)
 
     def get_or_compute(self, question: Hashable, ask: Callable[[], Value]) -> Value:
-        """Return the cached answer to `question`, or call `ask`. An error of `ask` is not cached."""
+        """Return the cached value for a key, or compute and cache it. Exceptions are not cached."""
         now = self._now_us()
         known = self._kept.get(question)
         if known is not None and now < known[0]:
@@ -89,10 +89,10 @@ class _ReviewedAccount:
 
 
 class KubernetesAuthority:
-    """Authenticates and authorizes users by asking the API server of `access`. Its rights apply only in
-    `cluster`: a namespace of the same name in another cluster of the store may have other owners.
+    """Authenticates and authorizes users by TokenReviews and SubjectAccessReviews.
 
-    A token must be for one of `audiences`; without any, for the API server itself.
+    The rights apply only in `cluster`: a namespace of the same name in another cluster of the store may have
+    other owners. A token must be for one of `audiences`; without any, for the API server itself.
     """
 
     def __init__(

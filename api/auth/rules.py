@@ -125,7 +125,7 @@ def _routes_and_rules_of(resource: Resource) -> Iterator[tuple[str, AccessRule]]
 def _resource_rights(
     kind: Kind, verb: str, request: Request, subresources: Sequence[str] = ("",)
 ) -> list[Right]:
-    """Return the rights to `verb` the objects in the path. As in Kubernetes, a Namespace is in itself."""
+    """Return the RBAC rights for a verb on the URL's objects. A Namespace is its own namespace."""
     name = request.path_params.get("name", "")
     namespace = name if kind is NAMESPACE else request.path_params.get("namespace", "")
     return [ResourceRight(verb, kind.plural, namespace, kind.group, each, name) for each in subresources]
@@ -149,12 +149,15 @@ def _path_and_namespace_rights(route: str, request: Request) -> list[Right]:
 
 
 def _queried_namespace_rights(request: Request) -> Iterator[Right]:
-    """Yield the right to list Pods for each `namespace` parameter, so a hidden one is refused."""
+    """Yield the right to list Pods in each namespace that the request's query names."""
     return map(list_pods_right, filter(None, request.query_params.getlist("namespace")))
 
 
 def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]:
-    """Return the subresource rights; for a job, those for all Pods, since the answer is about its Pods."""
+    """Return the rights needed to get subresources, such as `why`, of the job or object in the URL.
+
+    A job requires these rights on all Pods of its namespace, since the response is about its Pods.
+    """
     if find_kind(request.path_params["kind"]) is not None:
         return _subresource_rights(names, request)
     return [
@@ -163,7 +166,10 @@ def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]
 
 
 def _list_page_rights(request: Request) -> list[Right]:
-    """Return the rights for a list page. A namespaced kind needs no `list`: its rows are filtered."""
+    """Return the rights needed for a UI list page: `list` only if the kind is cluster-scoped.
+
+    The rows of a namespaced kind are filtered instead.
+    """
     kind = find_kind(request.path_params["kind"])
     return (
         [_UI_RIGHT]

@@ -74,7 +74,7 @@ def is_ui_path(path: str) -> bool:
 
 
 def render_access_denied_page(request: Request, refusal: Refused) -> Response:
-    """Render the reason for `refusal`, and the form for a token."""
+    """Render the sign-in page, with the reason why the request was denied."""
     page = Links(request, None).to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
     query = request.scope["query_string"].decode(errors="replace")
     return _render_form(request, f"{page}?{query}" if query else page, refusal)

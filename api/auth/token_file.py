@@ -122,7 +122,7 @@ class TokenFile:
 
 
 def _hash_token(token: str) -> bytes:
-    """Return the lookup key of a token, so that the time of a comparison reveals nothing about tokens."""
+    """Return a token's SHA-256, used as its lookup key to prevent timing attacks."""
     return hashlib.sha256(token.encode()).digest()
 
 

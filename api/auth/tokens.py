@@ -18,9 +18,9 @@ class NoToken(Unauthorized):
 
 
 def extract_token(request: Request) -> str:
-    """The token of `request`. Raises Unauthorized.
+    """Return the request's bearer token, or the token in its cookie. Raises Unauthorized.
 
-    A browser adds the cookie by itself. So it counts only for reading, which is all that the pages do.
+    The cookie counts only for GET and HEAD, since browsers send it automatically.
     """
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     if scheme.lower() == "bearer":
@@ -31,7 +31,7 @@ def extract_token(request: Request) -> str:
 
 
 def parse_token(text: str) -> str:
-    """`text` without spaces around it. Raises Unauthorized if it cannot be a token."""
+    """Return a bearer token without surrounding whitespace. Raises Unauthorized if it is malformed."""
     if not _TOKEN.fullmatch(token := text.strip()):
         raise Unauthorized
     return token

@@ -86,7 +86,7 @@ def matches_field_selector(selector: FieldSelector, manifest: Mapping[str, Any])
 
 
 def required_field_value(selector: FieldSelector, key: str) -> str | None:
-    """The value that the field `key` must have, None if it may have several."""
+    """Return the one value that a field selector requires for a field; None if it requires none."""
     return next((each.only for each in selector if each.key == key and each.only is not None), None)
 
 
@@ -123,7 +123,7 @@ class Selection:
 
 
 class ContinueToken(msgspec.Struct, frozen=True):
-    """Where the next page begins: after `key`, with the objects as of `position` at the time `now` (µs)."""
+    """A list's pagination cursor: the last key sent, and the first page's log position and time (µs)."""
 
     position: int
     key: str
@@ -132,7 +132,7 @@ class ContinueToken(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class ListPage:
-    """One page of a list, sorted by namespace and name, as of `position`. `remaining` None: unknown."""
+    """One page of a list at a log position, sorted by key. `remaining` counts later items, if known."""
 
     items: list[dict[str, Any]]
     position: int
@@ -173,7 +173,7 @@ def list_objects(
     limit: int | None = None,
     resume: ContinueToken | None = None,
 ) -> ListPage:
-    """A page of the selected objects, now or in `state` at `now`, from `resume` on."""
+    """Return one page of the objects that match a selection, from the current or a past state."""
     if now is None:
         now = cluster.clock.now() if state is None else state.at
     after = "" if resume is None else resume.key
@@ -197,7 +197,7 @@ def _snapshot_candidate_records(
 ) -> tuple[list[Visible], Mapping[str, BudgetCounts], int]:
     """Return copies of the records that may match, their PDB counts, and the log position.
 
-    Copies, so that the worker need not wait while their manifests are read.
+    They are copied so that the scheduler need not wait while their manifests are read.
     """
     if state is not None:
         return *_copy_matching_records(cluster, state, now, selection, after), state.position
@@ -221,7 +221,7 @@ def _copy_matching_records(
 
 
 def _may_match_fields(fields: FieldSelector, record: Visible) -> bool:
-    """False if a field of the record shows that the object is not selected."""
+    """Prefilter by name, node and phase: return False if the record cannot match the field selector."""
     for requirement in fields:
         match requirement.key:
             case "metadata.name":

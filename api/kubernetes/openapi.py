@@ -62,7 +62,7 @@ _BODIES = {
 
 @cache
 def v3_index() -> dict[str, Any]:
-    """The paths of the documents, by API group and version."""
+    """Return the OpenAPI v3 index: the URL of the document for each API group and version."""
     return {
         "paths": {
             path: {"serverRelativeURL": _document_url(path, found)}

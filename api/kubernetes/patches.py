@@ -103,7 +103,7 @@ def _apply_json_patch(current: dict[str, Any], operations: list[JsonPatch]) -> A
             if step["op"] == "copy" and isinstance(
                 step.get("from"), str
             ):  # other faults are found when it is applied
-                copied += _json_size(JsonPointer(step["from"]).resolve(patched))
+                copied += _estimate_json_size(JsonPointer(step["from"]).resolve(patched))
                 if copied > MAX_BODY_BYTES:
                     raise _patch_failed_error(f"its copies have more than {MAX_BODY_BYTES} bytes")
             patched = operation.apply(patched, in_place=index > 0)
@@ -114,7 +114,7 @@ def _apply_json_patch(current: dict[str, Any], operations: list[JsonPatch]) -> A
     return patched
 
 
-def _json_size(value: Any) -> int:
+def _estimate_json_size(value: Any) -> int:
     """About how many characters `value` has as JSON."""
     if is_too_deep(value):
         raise _patch_failed_error("the object would be nested too deep")
@@ -122,7 +122,7 @@ def _json_size(value: Any) -> int:
 
 
 def _patch_failed_error(why: str) -> Invalid:
-    """Build the error with Kubernetes' text, which lacks the reason; `why` is in the causes."""
+    """Build Kubernetes' generic error for a failed patch, with the actual reason in its `causes`."""
     return Invalid(
         "the server rejected our request due to an error in our request",
         causes=[FieldError("UnexpectedServerResponse", why, "")],

@@ -72,14 +72,14 @@ class ListQuery(GetQuery, Selectors):
 
 
 class StateAndTime(NamedTuple):
-    """The State that a request reads, and the time at which it looks (microseconds); None: the present."""
+    """The cluster State and time (microseconds) that a request reads; both None for the present."""
 
     state: State | None = None
     now: int | None = None
 
 
 def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
-    """Return the State and time that `query` asks for. Raises BadRequest, or Expired for the future."""
+    """Return the State and time that a GET selects. Raises BadRequest, or Expired for a future version."""
     if isinstance(query, ListQuery) and query.resume:
         resume = decode_continue_token(query.resume)
         return StateAndTime(cluster.state_at(resume.position), resume.now)
@@ -91,7 +91,7 @@ def resolve_state_and_time(cluster: Cluster, query: GetQuery) -> StateAndTime:
 def get_object(
     cluster: Cluster, resource: Resource, namespace: str | None, name: str, view: StateAndTime
 ) -> dict[str, Any]:
-    """Return the object's manifest, now or in the past State of `view`. Raises NotFound."""
+    """Return an object's manifest, from the current or a past State. Raises NotFound."""
     kind, key = resource.kind, resource.kind.key_of(namespace, name)
     if view.state is not None:
         shown = cluster.get_object(kind, key, view.state, view.now)
@@ -107,7 +107,7 @@ def get_object(
 def list_response_body(
     cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, view: StateAndTime
 ) -> dict[str, Any]:
-    """A `PodList` or the like of what is in `view`. Raises BadRequest."""
+    """Build the body of a list response, such as a `PodList`. Raises BadRequest."""
     selection = parse_selection(resource, namespace, query)
     resume = decode_continue_token(query.resume) if query.resume else None
     page = list_objects(
@@ -138,7 +138,10 @@ def page_to_list_body(page: ListPage, resource: Resource) -> dict[str, Any]:
 def requested_moment(
     cluster: Cluster, at: str | None, version: str | None, *, exact: bool = False
 ) -> Moment | None:
-    """The moment that a request selects; None for the present. Raises BadRequest, Expired for the future."""
+    """Return the past moment that `at` or an exact resourceVersion selects; None for the present.
+
+    Raises BadRequest, or Expired if the resourceVersion is in the future.
+    """
     if at is not None:
         if version not in (None, "", "0"):
             raise bad_value_error("at", at, "cannot be used together with resourceVersion")
@@ -154,7 +157,7 @@ def requested_moment(
 
 
 def parse_resource_version(text: str, field: str = "resourceVersion") -> int:
-    """Parse `text`, the value of `field`. Raises BadRequest if it is no position."""
+    """Parse a resourceVersion as a log position. Raises BadRequest if it is not a number."""
     if not (text.isascii() and text.isdecimal()):
         raise bad_value_error(field, text, "must be a position of the event log")
     return int(text)
@@ -170,7 +173,7 @@ def _list_metadata(page: ListPage) -> dict[str, Any]:
 
 
 def validate_list_options(query: ListQuery) -> None:
-    """Raise Invalid for parameters that a list cannot have."""
+    """Raise Invalid if a list request has a forbidden combination of query parameters."""
     errors = []
     if match := query.resource_version_match:
         if not query.resource_version:
@@ -191,7 +194,7 @@ def validate_list_options(query: ListQuery) -> None:
 
 
 def validate_watch_options(query: ListQuery) -> None:
-    """Raise Invalid for parameters that a watch cannot have, BadRequest for `at`."""
+    """Raise Invalid for a forbidden combination of watch parameters, BadRequest if `at` is given."""
     if query.at is not None:
         raise bad_value_error("at", query.at, "a watch cannot show the past: use resourceVersion")
     errors = []

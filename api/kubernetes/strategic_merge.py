@@ -31,10 +31,10 @@ _DELETE: Final = "$deleteFromPrimitiveList/"
 
 @dataclass(frozen=True)
 class MergeRule:
-    """How a patch changes one field, and the fields `within` it.
+    """The strategic merge rule of one field, with the rules of its nested fields in `within`.
 
-    `key`: the field is a list of objects, which are identified by this field of theirs. `is_set`: it is a
-    list of scalars, to which a patch adds. `replaced`: it is an object that a patch replaces as a whole.
+    `key` is the merge key of a list of objects. `is_set` marks a list of scalars to which a patch adds.
+    `replaced` marks an object that a patch replaces as a whole.
     """
 
     key: str | None = None
@@ -218,10 +218,10 @@ def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -
 def _apply_element_order(
     merged: list[Any], order: list[Any], before: list[Any], rule: MergeRule
 ) -> list[Any]:
-    """Sort those items of `merged` that are in `order` by it. The other items stay where they were.
+    """Reorder a merged list as a `$setElementOrder` directive specifies.
 
-    An item in `order` and one that is not retain the order that they had `before`; if the first is new, it
-    comes last.
+    Items that the directive omits retain their original order relative to the others. Newly added items go
+    after them.
     """
     wanted = _first_index_by_key(_require_merge_key(item, rule) for item in order)
     was = _first_index_by_key(_merge_key_or_none(item, rule) for item in before)
@@ -263,7 +263,7 @@ def _require_scalar_list(items: Any, refusal: str) -> Sequence[Any]:
 
 
 def _without_directives(value: Any) -> Any:
-    """`value` for a field that did not exist: without directives, and without what they or null delete."""
+    """Return a patch value without `$` directives, null fields, and delete or replace markers in lists."""
     if isinstance(value, Mapping):
         return {
             name: _without_directives(inner)

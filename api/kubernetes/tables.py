@@ -34,13 +34,13 @@ class TableFormat:
     def object_reply(
         self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: StateAndTime
     ) -> Response:
-        """Respond with one object of `view`, as a table if the client wants one."""
+        """Return the response for one object, as a table if the client asked for one."""
         return json_reply(self.one_row_tables(cluster, resource, [shown], view)[0] if self.wanted else shown)
 
     def list_reply(
         self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: StateAndTime
     ) -> Response:
-        """Respond with a list of objects of `view`, as a table if the client wants one."""
+        """Return the response for a list of objects, as a table if the client asked for one."""
         if not self.wanted:
             return json_reply(listed)
         return json_reply(
@@ -50,7 +50,7 @@ class TableFormat:
     def one_row_tables(
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: StateAndTime
     ) -> list[dict[str, Any]]:
-        """For each object a table with one row, which has the version of the object."""
+        """Return a one-row Table for each object, with that object's resourceVersion."""
         table = self._build_table(cluster, resource, objects, view)
         versions = [shown["metadata"].get("resourceVersion", "") for shown in objects]
         return [

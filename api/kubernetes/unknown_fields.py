@@ -22,7 +22,7 @@ MODES = ("Ignore", "Strict", "Warn")
 
 @dataclass(frozen=True)
 class FieldValidation:
-    """The handling of unknown fields in one request; `patch` is the text of its patch, if it is one."""
+    """Applies one request's `fieldValidation` mode to unknown fields. `patch` is set only for a PATCH."""
 
     resource: Resource
     mode: str
@@ -31,9 +31,9 @@ class FieldValidation:
     def reject_unknown_if_strict(
         self, manifest: Mapping[str, Any], before: Mapping[str, Any] | None = None
     ) -> None:
-        """With `Strict`, raise BadRequest, or Invalid for a patch, if `manifest` has unknown fields.
+        """In `Strict` mode, raise BadRequest (Invalid for a patch) if the manifest has unknown fields.
 
-        Those that the object had `before` the patch do not count.
+        Unknown fields that the object already had before a patch are ignored.
         """
         if self.mode != "Strict":
             return

@@ -40,7 +40,7 @@ _HEADERS: Final = {"Cache-Control": "no-cache, private", "X-Accel-Buffering": "n
 def watch_reply(
     served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery, tables: TableFormat
 ) -> Response:
-    """A stream of changes, one line each, that begins after a position or with all objects.
+    """Return a streaming response of watch events, starting after a resourceVersion or with all objects.
 
     Raises BadRequest and Invalid. If the position is too old, the stream has an ERROR, as in Kubernetes.
     """
@@ -86,7 +86,7 @@ def _sends_initial_events(query: ListQuery, position: int) -> bool:
 
 
 def _start_position(cluster: Cluster, position: int) -> int:
-    """The position after which the watch begins; 0 means now. Raises Expired if the log begins later."""
+    """Return the log position after which a watch begins (0: the newest). Raises Expired if pruned."""
     oldest = cluster.log.position_before_start()
     if 0 < position < oldest:
         raise version_too_old_error(position, oldest)

@@ -42,7 +42,7 @@ _encode = msgspec.json.Encoder().encode
 
 
 class WatchBroadcaster:
-    """The newest changes of a cluster, read once for all clients; for one event loop."""
+    """Reads a cluster's newest changes once and buffers them for all watches. For one event loop."""
 
     def __init__(self, cluster: Cluster, tail: LogGrowthWaiter) -> None:
         self._cluster = cluster
@@ -59,10 +59,10 @@ class WatchBroadcaster:
     async def follow_changes(
         self, position: int, every_s: float, until: float
     ) -> AsyncGenerator["ChangeBatch"]:
-        """The changes after `position`, until the time `until` of the event loop or the end of the server.
+        """Yield batches of the changes after a log position, until a deadline or server shutdown.
 
-        Without changes there is an empty ChangeBatch every `every_s` seconds. Raises Expired if changes are
-        missing, at once or later if the client is too slow. While the store cannot be read, it waits.
+        `until` is in the event loop's time. When idle, yields an empty batch every `every_s` seconds. Raises
+        Expired if changes are no longer available, as for a slow client. Waits out store outages.
         """
         while not self._tail.closed:
             try:
@@ -115,7 +115,7 @@ class WatchBroadcaster:
         return ChangeBatch(tuple(self._kept[first:]), self._ends)
 
     async def _await_shared_read(self, position: int) -> None:
-        """Read new events, once for all clients that wait; the first read begins at `position`."""
+        """Wait for the next page of events to be buffered, in one read that all waiting clients share."""
         if self._reading is None or self._reading.done():
             self._reading = asyncio.ensure_future(self._read_next_page(position))
         await asyncio.shield(self._reading)
@@ -156,7 +156,7 @@ class WatchBroadcaster:
 
 
 class ChangeBatch(msgspec.Struct, frozen=True):
-    """Changes, and the position up to which they are complete."""
+    """A batch of object changes for a watch, and the log position up to which it is complete."""
 
     changes: tuple[ObjectVersions, ...]
     position: int
@@ -189,7 +189,7 @@ class Watch(msgspec.Struct, frozen=True, kw_only=True):
 async def watch_event_lines(
     broadcast: WatchBroadcaster, wanted: Watch, position: int
 ) -> AsyncGenerator[bytes]:
-    """A line for each change after `position`, until the time is up. An error is the last line."""
+    """Yield a watch's events as JSON lines until it times out. An error ends it with an ERROR event."""
     now = asyncio.get_running_loop().time
     until, due = now() + wanted.timeout_s, now() + BOOKMARK_S
     try:

@@ -33,9 +33,10 @@ class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
-    """The DeleteOptions that have an effect. `grace_period_seconds` None: the object's own.
+    """The supported fields of Kubernetes' DeleteOptions.
 
-    Objects have no owners here, so propagationPolicy and orphanDependents have no effect.
+    If `grace_period_seconds` is None, the object's grace period applies. Objects have no owners here, so
+    propagationPolicy and orphanDependents have no effect.
     """
 
     grace_period_seconds: int | None = None
@@ -44,7 +45,7 @@ class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def parse_delete_options(body: Mapping[str, Any] | None, *, grace: int | None) -> DeleteOptions:
-    """The options in the body; `grace`, from the query, replaces its grace period. Raises BadRequest."""
+    """Parse the body as DeleteOptions; a grace period in the URL overrides it. Raises BadRequest."""
     options = _options_from_body(body or {})
     if grace is None:
         return options
@@ -122,13 +123,13 @@ async def create(
     *,
     dry_run: bool,
 ) -> Response:
-    """Create an object; the answer is 201 with the object. Raises a Refused."""
+    """Create an object, and respond with it and status 201. Raises a subclass of Refused."""
     resource = unknown.resource
     unknown.reject_unknown_if_strict(manifest)
     answer = await _submit_request(
         served,
         lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace)),
-        about=_kind_namespace_name(resource, namespace, manifest_name(manifest)),
+        about=_format_object_reference(resource, namespace, manifest_name(manifest)),
         dry_run=dry_run,
     )
     return _object_response(resource, answer, code=201)
@@ -144,11 +145,11 @@ async def replace(
     status: bool,
     dry_run: bool,
 ) -> Response:
-    """Replace an object, or with `status` only its status; the answer is the new object. Raises a Refused."""
+    """Update an object, or only its status, and respond with the result. Raises a subclass of Refused."""
     resource = unknown.resource
     replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
     answer = await _submit_request(
-        served, replacing, about=_kind_namespace_name(resource, namespace, name), dry_run=dry_run
+        served, replacing, about=_format_object_reference(resource, namespace, name), dry_run=dry_run
     )
     if answer.shown is None:  # it was deleted with its last finalizer
         return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
@@ -166,7 +167,7 @@ async def delete(
     *,
     dry_run: bool,
 ) -> Response:
-    """Delete an object; the answer is the terminating object, or that it is gone.
+    """Delete an object. Respond with it if it is still terminating, else confirm the deletion.
 
     Raises NotFound, Conflict, Forbidden.
     """
@@ -180,7 +181,7 @@ async def delete(
         kind, kind.key_of(namespace, name), grace=grace, preconditions=options.preconditions
     )
     answer = await _submit_request(
-        served, deletion, about=_kind_namespace_name(resource, namespace, name), dry_run=dry_run
+        served, deletion, about=_format_object_reference(resource, namespace, name), dry_run=dry_run
     )
     if answer.shown is None:
         return json_reply(deleted_object_body(resource, deletion.before))
@@ -190,7 +191,7 @@ async def delete(
 async def delete_collection(
     served: ServedCluster, resource: Resource, found: ListPage, options: DeleteOptions, *, dry_run: bool
 ) -> Response:
-    """Delete the objects of `found`, one by one; the answer is the list as it was. Raises as `delete`."""
+    """Delete each listed object, and respond with the original list. Raises the errors of `delete`."""
 
     async def delete_one(manifest: dict[str, Any]) -> None:
         metadata = manifest["metadata"]
@@ -205,7 +206,7 @@ async def delete_collection(
 async def replace_configuration(
     served: ServedCluster, document: dict[str, Any], *, dry_run: bool
 ) -> Response:
-    """Replace the configuration; the answer is the new one. Raises Invalid."""
+    """Replace the scheduler's configuration, and respond with the new one. Raises Invalid."""
     answer = await _submit_request(
         served, lambda batch: batch.configure(document), about=CONFIGURATION.name, dry_run=dry_run
     )
@@ -233,12 +234,12 @@ def _object_response(resource: Resource, answer: RequestReply, code: int = 200) 
     return json_reply(resource.with_type_meta(answer.shown), code=code, warnings=answer.outcome.warnings)
 
 
-def _kind_namespace_name(resource: Resource, namespace: str | None, name: str | None) -> str | None:
+def _format_object_reference(resource: Resource, namespace: str | None, name: str | None) -> str | None:
     return None if name is None else f"{resource.kind.name}/{resource.kind.key_of(namespace, name)}"
 
 
 class ReplaceRequest:
-    """A request to replace one object, or with `status` only its status, by what `change` returns for it.
+    """A PUT or PATCH of one object or of its status. The function `change` computes the new object.
 
     Once it is admitted, `manifest` is the new object, and `version` the resourceVersion of the old one.
     """
@@ -277,7 +278,7 @@ class ReplaceRequest:
 
 
 def make_put_transform(manifest: dict[str, Any], name: str) -> Change:
-    """Return a function that maps any object to `manifest`. Raises BadRequest for another `name`."""
+    """Return the update function of a PUT. Raises BadRequest if the names in body and URL differ."""
     _check_name_matches_url(manifest, name)
     return lambda _: manifest
 
@@ -302,8 +303,8 @@ def manifest_name(manifest: Mapping[str, Any]) -> str | None:
 def _without_computed_status(manifest: Mapping[str, Any], current: ObjectRead) -> dict[str, Any]:
     """Return a client's `manifest` without the status fields that ganger adds when it is read.
 
-    That is computed from the log and must not be stored. Otherwise a request that changes nothing would be a
-    change.
+    These fields are computed from the log and must not be stored. Otherwise a request that changes nothing
+    would be a change.
     """
     status, before = manifest.get("status"), current.shown.get("status") or {}
     if not isinstance(status, Mapping):
@@ -320,7 +321,7 @@ def _without_computed_status(manifest: Mapping[str, Any], current: ObjectRead) -
 
 
 def _drop_computed_status_items(value: Any, shown: Any, stored: Any) -> Any:
-    """Return `value`, of a field of the status, without the items that are `shown` but not `stored`."""
+    """Remove from a list in the status the items that ganger adds on reading, but does not store."""
     if not isinstance(value, list) or not isinstance(shown, list):
         return value
     ours = [item for item in shown if item not in (stored or ())]

@@ -91,7 +91,7 @@ class GpuUsage:
         """The open rows whose wait is not to be counted again, by their ids."""
 
     def update(self) -> None:
-        """Follow the log to its end. Raises GangerError, and then the next update tries again."""
+        """Apply new log events to the totals. After a GangerError, the next update tries again."""
         try:
             self._process_new_events()
         except BaseException:
@@ -125,7 +125,7 @@ class GpuUsage:
         self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
         gpus = _GpuTotals(sum(on_nodes.values()), Counter(), Counter())
         for row in split_shared_claim_gpus(rows):
-            allocated, waiting = _gpus_of_open_periods(row.allocated), _gpus_of_open_periods(row.waiting)
+            allocated, waiting = _sum_ongoing_gpus(row.allocated), _sum_ongoing_gpus(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated
                 gpus.waiting[row.namespace] += waiting
@@ -142,16 +142,16 @@ class GpuUsage:
 
 
 def _job_key(row: JobRow) -> _JobKey:
-    """Return a key that is the same in every tracker. A row's `id` is valid in one tracker only."""
+    """Return a job key that stays the same across JobTrackers, unlike the row's `id`."""
     return row.kind, row.namespace, row.name, row.created
 
 
-def _gpus_of_open_periods(periods: Iterable[GpuPeriod]) -> Gpus:
+def _sum_ongoing_gpus(periods: Iterable[GpuPeriod]) -> Gpus:
     return sum(period.gpus for period in periods if period.end is None)
 
 
 class GpuMetrics(Collector):
-    """Collects GPU and wait metrics. Namespaces that `is_named` refuses share an empty label."""
+    """Collects GPU and job wait metrics. Namespaces hidden from the reader share an empty label."""
 
     def __init__(self, usages: Sequence[GpuUsage], is_named: IsNamed) -> None:
         self._usages, self._is_named = usages, is_named
@@ -189,10 +189,10 @@ class _FollowedCluster:
 
 
 class JobMetrics:
-    """Prometheus metrics about the jobs of `clusters`. Other code keeps their States current.
+    """Prometheus metrics about the jobs of clusters. The caller must keep the clusters' States current.
 
-    A scrape waits at most `patience_s` seconds for a check. During a check and after it, its thread rests for
-    `pause` times its cpu, so checks get at most a tenth of a core.
+    A background thread diagnoses the jobs, and a scrape waits at most `patience_s` seconds for it. The thread
+    idles for `pause` times the CPU time that it used, so it takes at most a tenth of a core.
     """
 
     def __init__(self, clusters: Sequence[Cluster] = ()) -> None:
@@ -205,11 +205,11 @@ class JobMetrics:
         self._not_before = 0.0
 
     def add_cluster(self, cluster: Cluster) -> None:
-        """Add the metrics of `cluster`. Its waits are counted from now on."""
+        """Start collecting metrics for `cluster`. Job wait times are counted from now on."""
         self._usages.append(GpuUsage(cluster))
 
     async def prometheus_text(self, is_named: IsNamed) -> bytes:
-        """Render the metrics. Namespaces that `is_named` refuses are summed under an empty label."""
+        """Render the metrics. Namespaces hidden from the reader are summed under an empty label."""
         if self._is_idle.is_set() and time.monotonic() >= self._not_before:
             self._is_idle.clear()
             # No exit waits for it.
@@ -257,9 +257,11 @@ def _update_gpu_usage_or_warn(usage: GpuUsage) -> None:
 
 
 def _collect_garbage() -> None:
-    """Run the garbage collector: a check leaves its copy of the State in reference cycles. Python does not
-    count the Pods of that copy,
-    so it would let hundreds of copies pile up. Old objects are searched every tenth time, as Python does."""
+    """Run the garbage collector, to free the copy of the State that diagnosing the jobs leaves behind.
+
+    The copy has reference cycles, and its Pods do not count towards Python's GC threshold, so hundreds of
+    copies would pile up. The oldest generation is collected every tenth time, as Python does.
+    """
     gc.collect(2 if gc.get_count()[2] >= gc.get_threshold()[2] else 1)
 
 

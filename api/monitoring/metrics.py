@@ -44,10 +44,10 @@ _LABELS = ("cluster", "result", "profile")
 
 
 class Metrics:
-    """The metrics of all clusters of one server.
+    """The Prometheus metrics of all clusters of one server.
 
-    They are measured at most every `fresh_s` seconds, and a request waits for that at most `patience_s`
-    seconds. With `refresh`, each cluster first reads what is new in its log.
+    Values are cached for `fresh_s` seconds, and a scrape waits at most `patience_s` seconds for new ones. If
+    `refresh` is set, each cluster first reads the new events of its log.
     """
 
     def __init__(self, *, refresh: bool = True) -> None:

@@ -95,13 +95,13 @@ def serve_in_thread(app: Starlette, listener: socket.socket) -> Iterator[None]:
 
 
 def _liveness_problems(figures: RecorderStats, steady_s: float) -> list[str]:
-    """Report only a loop that hangs. A restart does not help if the API server or the store is away."""
+    """Return a problem only if the recorder hangs: a restart cannot fix an API server or store outage."""
     age_s = steady_s - figures.counted_at
     return [f"the recorder has done nothing for {age_s:.0f}s"] if age_s > HANGS_AFTER_S else []
 
 
 def recorder_readiness_problems(figures: RecorderStats, steady_s: float) -> list[str]:
-    """Report each kind that is not watched, or whose changes do not reach the log."""
+    """Return a message for each resource kind that is not watched, or whose recording lags behind."""
     problems = [] if figures.kinds or figures.stands_by else ["no kind is listed yet"]
     for resource, kind in sorted(figures.kinds.items()):
         behind_s = figures.lag_seconds_at(kind, steady_s)

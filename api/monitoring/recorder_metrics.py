@@ -14,7 +14,7 @@ _PREFIX: Final = "ganger_recorder_"
 
 
 class RecorderMetrics(Collector):
-    """Collects a recorder's `progress` for Prometheus. `steady_s` is the clock of its `counted_at`."""
+    """Exposes a recorder's statistics to Prometheus. `steady_s` is the recorder's monotonic clock."""
 
     def __init__(
         self, cluster: str, progress: RecorderProgress, steady_s: Callable[[], float] = time.monotonic

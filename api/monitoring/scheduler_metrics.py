@@ -17,7 +17,7 @@ _VICTIMS: Final = [2**i for i in range(7)]
 
 
 def create_scheduler_metrics(figures: SchedulerMetrics) -> Metrics:
-    """All metrics of a scheduler that has no server. Only its loop reads the store."""
+    """Create the metrics of a standalone scheduler. Scraping them does not read the store."""
     metrics = Metrics(refresh=False)
     metrics.add_cluster(figures.cluster)
     register_scheduler_metrics(metrics, figures)
@@ -25,7 +25,7 @@ def create_scheduler_metrics(figures: SchedulerMetrics) -> Metrics:
 
 
 def register_scheduler_metrics(metrics: Metrics, figures: SchedulerMetrics) -> None:
-    """Add the scheduler's `figures` to `metrics`, which watch the cluster already."""
+    """Add preemption, binding and leader metrics to `metrics`, which must already track the cluster."""
     cluster, registry, name = figures.cluster, metrics.registry, figures.cluster.log.stream
     preemptions = Counter(
         "scheduler_preemption_attempts", "Attempts that looked for victims", ["cluster"], registry=registry

@@ -31,7 +31,7 @@ class BarPeriod(NamedTuple):
 
 
 class BarRow(NamedTuple):
-    """One job's row in a bar chart. `note` follows the linked `name`; `own` marks the page's job."""
+    """One job's row in a bar chart: a linked name, a note and bars. `own` marks the job being viewed."""
 
     name: str
     link: str
@@ -41,7 +41,7 @@ class BarRow(NamedTuple):
 
 
 class PlacedPeriod(NamedTuple):
-    """The place of a period, in percent of the axis."""
+    """A bar in a chart: a period with its left edge and width, in percent of the time axis."""
 
     period: BarPeriod
     left: float
@@ -65,7 +65,7 @@ class BarChart(NamedTuple):
         return round(min(max((time - self.begin) / max(self.end - self.begin, 1), 0), 1) * 100, 2)
 
     def bars(self, row: BarRow) -> Iterable[PlacedPeriod]:
-        """The periods of `row` that are on the axis. A job that started at once has no bar for its wait."""
+        """Yield the row's bars that lie within the chart's time range, omitting waits of zero length."""
         for period in row.periods:
             end = self.end if period.end is None else period.end
             no_wait = period.kind == "waits" and period.end == period.begin

@@ -88,15 +88,19 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
 
 
 def _find_creation_within_minute(cluster: Cluster, subject: str, now: int) -> int | None:
-    """Return the position at which `subject` is created, if within a minute: pages omit seconds."""
+    """Return the log position of the object's creation, if that is within a minute after `now`; else None.
+
+    Pages show times without seconds, so a copied time can be up to a minute too early.
+    """
     created = next(cluster.log.history(subject, limit=1)).at
     return cluster.log.position_at(created) if now < created < now + 60 * SECOND else None
 
 
 def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
-    """The name, which may be empty, and the moment after or before it. `job llama` is `job/llama`.
+    """Split search words into an object name (may be empty) and a time or log position (may be None).
 
-    A number alone is a part of a name. So is an age without its minus, such as `3d`.
+    `job llama` becomes `job/llama`. A lone number, or an age without a minus such as `3d`, counts as part of
+    the name.
     """
     if len(words) == 1 and words[0].isdecimal():
         return words[0], None

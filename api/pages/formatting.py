@@ -45,17 +45,17 @@ def html_time_element(moment: str, *, seconds: bool = False, year: bool = False)
 
 
 def wrap_times_in_html(text: str) -> Markup:
-    """`text` with each of its RFC 3339 times as an element."""
+    """Escape `text` as HTML, and wrap each RFC 3339 time in a `<time>` element."""
     return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
 
 
 def resource_display_name(resource: str) -> str:
-    """`GPUs`, or the name of another resource."""
+    """Return a resource's name for display, such as `GPUs` for `nvidia.com/gpu`."""
     return {_GPU: "GPUs", CARDS: GPU_CARDS}.get(resource, resource)
 
 
 def shorten_gpu_amounts(text: str) -> str:
-    """`text` with `8 GPUs` for `8 nvidia.com/gpu`."""
+    """Replace amounts such as `8 nvidia.com/gpu` in `text` with `8 GPUs`."""
     return _GPUS.sub(lambda found: "1 GPU" if found[1] == "1" else f"{found[1]} GPUs", text)
 
 
@@ -65,5 +65,5 @@ def amount_with_unit(quantity: str, resource: str) -> str:
 
 
 def display_name(subject: str, namespace: str | None = None) -> str:
-    """The name in `Kind/namespace/name`, with its namespace unless that is `namespace`."""
+    """Strip the kind from `Kind/namespace/name`, and also the namespace if it equals `namespace`."""
     return subject.partition("/")[2].removeprefix(f"{namespace}/")

@@ -70,7 +70,7 @@ class PageRoute(PastStateRoute):
 
         async def handle_page_request(request: Request) -> Response:
             try:
-                return await _redirect_to_exact_time(request) or _minimal_page_if_preferred(
+                return await _redirect_to_exact_time(request) or _apply_prefer_minimal_header(
                     request, await answer(request)
                 )
             except RequestValidationError as wrong:
@@ -82,7 +82,7 @@ class PageRoute(PastStateRoute):
 
 
 async def _redirect_to_exact_time(request: Request) -> Response | None:
-    """A redirect if `at` is a time such as `yesterday 14:30`, so that the address means the same tomorrow."""
+    """Redirect a URL with a time like `at=yesterday 14:30` to a permanent one; None if not needed."""
     at = request.query_params.get("at")
     if not at or is_position_time_or_age(at):
         return None
@@ -107,8 +107,8 @@ def resolve_human_time(cluster: Cluster, text: str) -> str | None:
         raise bad_value_error("at", text, str(error)) from error
 
 
-def _minimal_page_if_preferred(request: Request, page: Response) -> Response:
-    """`page`, without its slow parts if the client asks for that. Source: RFC 7240."""
+def _apply_prefer_minimal_header(request: Request, page: Response) -> Response:
+    """Return the page, without its slow parts if the client sent `Prefer: return=minimal` (RFC 7240)."""
     if isinstance(page, PageInParts) and request.headers.get("prefer") == "return=minimal":
         page.minimal.headers.add_vary_header("Prefer")
         return page.minimal
@@ -148,9 +148,10 @@ class PageFrame:
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
     def enable_live_updates(self, subjects: Sequence[str]) -> None:
-        """Make the open page update on events about `subjects`, unless it shows the past or a file.
+        """Make the browser refresh the page on events about `subjects`; not for the past or a saved file.
 
-        In a record it follows all events, since that of a gap names no object.
+        For a recorded cluster, any event refreshes it, since the event for a gap in the recording names no
+        object.
         """
         if self._values["at"] is None and not self._values["is_saved"]:
             followed = subjects if self._record is None else WHOLE_CLUSTER
@@ -161,7 +162,7 @@ class PageFrame:
         self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
 
     def add_unredacted_values(self, **parameters: str) -> None:
-        """Pass request `parameters` to the templates unredacted: hiding a name would confirm a guess."""
+        """Pass user input to the templates unredacted: redaction would confirm a guessed name."""
         self._values |= parameters
 
     def carry_parameters_into_links(self, *names: str) -> None:
@@ -174,7 +175,7 @@ class PageFrame:
         self._values["offsets"] = offsets
 
     def time_budget_s(self, kept: PageCache) -> float | None:
-        """The seconds that a slow part may take. With `check=all`, the user waits for all of it."""
+        """Return the time limit for a slow part of the page; None if the URL has `check=all`."""
         return None if self.chosen.get("check") == "all" else kept.patience_s
 
     def link_with_parameters(self, query: Mapping[str, object]) -> str:
@@ -188,9 +189,9 @@ class PageFrame:
         )
 
     async def render_slow_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
-        """A part of the page with the values that `find` returns, which may take long.
+        """Render a slow part of the page in a thread. The callback `find` computes the template values.
 
-        The status of the page is sent by then. So if `find` fails, the template has only its `error`.
+        The HTTP status has already been sent, so a failure is passed to the template as `error`.
         """
 
         def render_part() -> str:
@@ -209,7 +210,7 @@ class PageFrame:
 
 
 def render_stateless_page(request: Request, template: str, **values: object) -> Response:
-    """Render a page that shows no State."""
+    """Render a page that needs no cluster state, such as the list of clusters."""
     return html_response(template, _base_template_values(request, None) | redact_page_values(request, values))
 
 
@@ -270,7 +271,10 @@ async def _redacted_error_values(request: Request, error: GangerError) -> dict[s
 
 @dataclass
 class ObjectLinker:
-    """Formats and links object names. `queues`: the ClusterQueues with a link. `own`: the page's subject."""
+    """Formats object names for a page, and turns them into links.
+
+    `queues` are the ClusterQueues that may be linked. `own` is the object that the page is about.
+    """
 
     titles: GroupOrigins
     links: Links
@@ -287,7 +291,10 @@ class ObjectLinker:
         return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
 
     def renamed(self, text: str, namespace: str | None = None) -> str:
-        """Give the groups in `text` the cluster's own kinds. A bare name is in `namespace` or the page's."""
+        """Replace the kinds of groups in `text` with the kinds that the cluster uses, such as Workload.
+
+        Names without a namespace are looked up in `namespace`, or else in that of the page.
+        """
         return self.titles.replace_kinds_in(text, namespace or Ref.parse(self.own).namespace)
 
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
@@ -295,7 +302,7 @@ class ObjectLinker:
         return self.linked(shorten_gpu_amounts(text), subjects, namespace)
 
     def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
-        """`text` with a link wherever it names one of `subjects` or a queue."""
+        """Return `text` as HTML, with a link at each mention of one of `subjects` or of a ClusterQueue."""
         home = namespace or Ref.parse(self.own).namespace
         text = self.renamed(text, home)
         targets = {
@@ -328,11 +335,11 @@ class ObjectLinker:
 
 
 def subjects_for_live_updates(state: State, kind: Kind, key: str) -> tuple[str, ...]:
-    """Return the subjects whose events update an object's page: itself and the groups above it.
+    """Return the objects whose events refresh an object's page: the object and its ancestor groups.
 
-    A composite and a Workload follow the whole cluster: the event of a new group does not name them.
-
-    A missing parent is included. An attempt may name only the root.
+    Ancestors are included, even a missing parent, since a scheduling attempt may name only the root group.
+    For a CompositePodGroup or a Workload, return WHOLE_CLUSTER, since the event for a new child group does
+    not name them.
     """
     if kind in (COMPOSITE_POD_GROUP, WORKLOAD):
         return WHOLE_CLUSTER

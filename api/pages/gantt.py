@@ -58,7 +58,7 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     end = parse_rfc3339(history.moments[-1].time) if started is None else started
     first = min(since, *(parse_rfc3339(each.since) for each in history.held))
     begin = max(first, since - max((end - since) // 16, _MAX_LEAD_TIME))
-    most = sorted(history.held, key=lambda each: -_amount_times_duration(each, since, end))[:ROWS]
+    most = sorted(history.held, key=lambda each: -_resource_time_used(each, since, end))[:ROWS]
     rows = {each: _usage_bar_row(page, each, target.namespace) for each in history.held}
     job = target.subject if answer.job is None else answer.job.subject
     own_row = BarRow(
@@ -84,7 +84,7 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     }
 
 
-def _amount_times_duration(usage: NodesHeld, since: int, end: int) -> float:
+def _resource_time_used(usage: NodesHeld, since: int, end: int) -> float:
     """Return the amount that a job used, multiplied by its time between `since` and `end`."""
     until = end if usage.until is None else min(parse_rfc3339(usage.until), end)
     return float(parse_quantity(usage.amount)) * max(until - max(parse_rfc3339(usage.since), since), 1)
@@ -106,7 +106,7 @@ def _usage_bar_row(page: PageFrame, usage: NodesHeld, namespace: str | None) -> 
 def longest_waits_template_values(
     cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
-    """Return the template values for the chart of the longest waits, shown only at the log's end."""
+    """Return the template values for the chart of the longest job waits. Views of the past get none."""
     head, begin = cluster.log.head(), window_from_log_start_to_now(cluster).begin
     if page.position < head.position or head.at <= begin:
         return {"longest": None}
@@ -125,7 +125,7 @@ def longest_waits_template_values(
 
 
 def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
-    """Chart the longest waits, on an axis as long as these. Return None if no job waited."""
+    """Build a bar chart of the jobs that waited longest; None if no job waited."""
     rows, ends = [], []
     for job in nlargest(
         _LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.lifecycle.wait_durations(logged.end))
@@ -148,10 +148,10 @@ def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links
 
 
 def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
-    """The link to the middle of the longest part of the wait that the log has; empty if it has none.
+    """Link to the job's page as of the middle of its longest logged wait phase; empty if there is none.
 
-    The page of that moment gives the main reason. Near an edge it may not: Kubernetes writes whole seconds,
-    and a record sees each change a little later.
+    The middle shows the main reason for the wait. The start or end may not, since Kubernetes writes whole
+    seconds, and the recorder sees each change a little late.
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
     edges = (

@@ -47,7 +47,7 @@ class JobsQuery(BaseModel):
 
 
 class _JobListRow(NamedTuple):
-    """A job in the list, with its `age` in µs: how long it has waited or, without a `cause`, run."""
+    """A row of the job list. `age` is the wait time in µs, or the run time if `cause` is None."""
 
     job: JobCounts
     age: int | None
@@ -64,7 +64,7 @@ class _JobListRow(NamedTuple):
 
     @property
     def first_fact(self) -> str:
-        """The cause's summary and first clause. A clause that ends with a colon goes on in the next."""
+        """Return why the job waits: the summary and first detail, plus the next after a colon."""
         if self.cause is None:
             return ""
         text = self.cause.summary
@@ -86,9 +86,9 @@ ORDERS: Final[Mapping[str, Callable[[_JobListRow], tuple[float | str, ...]]]] = 
 
 
 class _CheckedJobs(NamedTuple):
-    """The result of checking all jobs. The ages of the rows are those at the time of `jobs`.
+    """The cached diagnosis of all jobs, with their table rows.
 
-    It is valid for each user with the same `rights`.
+    The rows' ages are as of the diagnosis. The result is valid only for users with the same access rights.
     """
 
     jobs: UnstartedJobs
@@ -104,7 +104,7 @@ class JobListPage:
         self._nothing_waits = False
 
     def job_list_values(self, in_use: list[KeyFigure]) -> dict[str, object]:
-        """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
+        """Return the template values of `job_list.html`. The totals ignore the filter by cause."""
         query, (jobs, every, _) = self._query, self._diagnose_jobs_with_cache()
         waiting, running = [row for row in every if row.cause], [row for row in every if not row.cause]
         self._nothing_waits = not (waiting or jobs.unchecked)
@@ -132,8 +132,9 @@ class JobListPage:
         }
 
     def longest_waits_values(self) -> dict[str, object]:
-        """The values of `longest_waits.html`, which is empty unless `job_list_values` has found no
-        waiting job.
+        """Return the template values of `longest_waits.html`.
+
+        The chart is shown only if an earlier call of `job_list_values` found no waiting job.
         """
         if not self._nothing_waits:
             return {"longest": None}
@@ -142,7 +143,7 @@ class JobListPage:
         return longest_waits_template_values(self._served.cluster, self._served.pages, self._page, is_shown)
 
     def _diagnose_jobs_with_cache(self) -> _CheckedJobs:
-        """Reuse the last check if the log has not changed since. Causes change with time, but slowly."""
+        """Diagnose all jobs, or reuse a recent result if the log is unchanged: causes change slowly."""
         query, page, page_cache = self._query, self._page, self._served.pages
         access, within_s = user_access_of(self._request), page.time_budget_s(page_cache)
         key = access.user, query.namespace, query.at is None
@@ -179,7 +180,7 @@ class JobListPage:
 def _headline_job_figures(
     waiting: Sequence[_JobListRow], running: Sequence[_JobListRow], *, is_partial: bool
 ) -> Iterator[KeyFigure]:
-    """Yield the key figures. If some jobs were not checked, a `+` shows that each can be larger."""
+    """Yield waiting GPUs, longest wait and running jobs, each with a `+` if some jobs went unchecked."""
     more = "+" if is_partial else ""
     if gpus := sum(row.gpus for row in waiting):
         yield KeyFigure(format_gpus(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")

@@ -34,7 +34,7 @@ def ended_pod_figures(phases: Counter[str]) -> Iterator[KeyFigure]:
 
 
 def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
-    """Return texts such as `128 Pods`, and their request of the scarcest resource."""
+    """Return texts for a job's Pod count (`128 Pods`) and its request of the scarcest resource."""
     asked = [
         shorten_gpu_amounts(f"{format_amount(name, amount)} {name}")
         for name, amount in progress.requests.items()

@@ -13,7 +13,7 @@ ROOT = "/ui"
 
 
 class Links:
-    """The links on one page. `at` is the moment that it shows, as the user wrote it; None for now."""
+    """Builds URLs that preserve a page's cluster and point in time (`at`, as typed; None for now)."""
 
     def __init__(self, request: Request, at: str | None) -> None:
         cluster = request.scope.get(CLUSTER_KEY)
@@ -37,7 +37,7 @@ class Links:
         return self.to(_path_of_subject(subject), **query)
 
     def event_stream_url(self, subjects: Sequence[str], *, after: int) -> str:
-        """Link to the events about `subjects` after a position; to all events without subjects."""
+        """Return the URL that streams events after a log position, about `subjects` if any."""
         return f"{self._prefix}/ganger/v1/log?{urlencode({'after': after, 'subject': subjects}, doseq=True)}"
 
     def json(self, subject: str, what: str) -> str:
@@ -56,7 +56,7 @@ def _cluster_prefix(cluster: str) -> str:
 
 
 def _path_of_subject(subject: str) -> str:
-    """Return the object's path. For an unknown kind of job, use the singular, which routes also take."""
+    """Return the URL path for `Kind/namespace/name`. An unknown kind stays singular, which routes accept."""
     name, _, key = subject.partition("/")
     return object_path(
         find_kind(name) or Kind(name=name, versions=(), plural=quote(name.lower(), safe="")), key
@@ -64,7 +64,7 @@ def _path_of_subject(subject: str) -> str:
 
 
 def object_path(kind: Kind, key: str) -> str:
-    """The path of an object, as in ganger's own routes."""
+    """Return an object's URL path, such as `/namespaces/ml/pods/train-0`."""
     *namespace, name = (quote(part, safe="") for part in key.split("/"))
     above = f"/namespaces/{namespace[0]}" if namespace else ""
     return f"{above}/{kind.plural}/{name}"

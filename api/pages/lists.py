@@ -23,7 +23,7 @@ class ObjectRow(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """A page of a list; `heads` are the headers of the cells."""
+    """One page of an object table: column headers, rows and paging links."""
 
     heads: tuple[str, ...]
     rows: tuple[ObjectRow, ...]
@@ -39,8 +39,7 @@ class MemberNames(NamedTuple):
 
 
 def paginate_members(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
-    """The Pods of a PodGroup or on a node, or the groups right below a composite; at most `limit`
-    subjects."""
+    """Return one page of the Pods of a PodGroup or Node, or of a composite group's children."""
     what = "Pod"
     match kind.name:
         case POD_GROUP.name:
@@ -59,9 +58,10 @@ def paginate_members(state: State, kind: Kind, key: str, *, after: int, limit: i
 def build_object_list_page(
     state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
 ) -> Listing:
-    """Return up to `limit` rows after the key `after`, of objects that the user `sees` at `now` (µs).
+    """Build one page of the table of a kind's objects, with only those that the user may see.
 
-    A key, unlike a number, stays at its place while objects before it come and go.
+    The page starts after the object key `after`: unlike an offset, a key stays valid while objects come and
+    go. `now` is in µs.
     """
     heads, keys, row = _LISTS[kind.name]
     found = sorted(key for key in keys(state) if sees(f"{kind.name}/{key}"))

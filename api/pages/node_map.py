@@ -33,7 +33,7 @@ _MAX_REASONS: Final = 3
 
 
 class DrawnRack(NamedTuple):
-    """A domain with those of its nodes that are drawn in one place."""
+    """A topology domain, such as a rack, with the nodes that one section of the node map shows."""
 
     domain: MappedDomain
     nodes: Sequence[MappedNode]
@@ -50,9 +50,9 @@ class _PlannedPods(NamedTuple):
 async def render_map_part(
     cluster: Cluster, page: PageFrame, explanation: Explanation, job: Ref | None = None
 ) -> str:
-    """Render how the object of `explanation` fits each node; empty if no Pod of it waits or runs.
+    """Render the map of how a gang or Pod fits each node; empty if none of its Pods waits or runs.
 
-    For a `job` that has not started and lacks Pods, it shows how these would fit.
+    If `job` has not started and some of its Pods do not exist yet, the map shows how these would fit.
     """
 
     def template_values() -> dict[str, object]:
@@ -67,7 +67,7 @@ async def render_map_part(
             found.needed and state.policy is None and attempt is not None and attempt.position < page.position
         )
         return {
-            **map_template_values(_with_job_names(found, page.names.titles)),
+            **map_template_values(_label_nodes_with_jobs(found, page.names.titles)),
             "attempt": attempt if is_later else None,
             "position": page.position,
             "is_planned": to_come is not None,
@@ -92,8 +92,8 @@ def _fit_map_for_uncreated_pods(case: Case, explanation: Explanation) -> NodeMap
     return replace(found, object=explanation.object, group=None, pod=None)
 
 
-def _with_job_names(cluster_map: NodeMap, titles: GroupOrigins) -> NodeMap:
-    """Name the users of nodes by their jobs in a map with large cells: people know a gang by its job."""
+def _label_nodes_with_jobs(cluster_map: NodeMap, titles: GroupOrigins) -> NodeMap:
+    """Label each node with the jobs that use it instead of their groups, if the map has few nodes."""
     if sum(len(each.nodes) for each in cluster_map.domains) > FEW_NODES:
         return cluster_map
 

@@ -62,7 +62,7 @@ class NodesQuery(BaseModel):
 
 
 class _Row(NamedTuple):
-    """One node's row of the table. `use` describes the `bar`; `others` lists free non-GPU devices."""
+    """One row of the node table. `use` is the caption of the GPU bar; `others` lists other free devices."""
 
     name: str
     state: str
@@ -77,7 +77,10 @@ class _Row(NamedTuple):
 
 
 def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Response:
-    """Render the page. The counts beside states and models are those after a click. Raises BadRequest."""
+    """Render the page that lists the nodes. Raises BadRequest.
+
+    Each state and GPU model filter shows how many nodes would remain if it were selected.
+    """
     if query.state not in ("", *STATES):
         raise bad_value_error("state", query.state, f"must be one of {', '.join(STATES)}")
     state, now = copy_of_state_as_of(cluster, query.at)
@@ -116,7 +119,7 @@ def _natural_sort_key(name: str) -> list[int | str]:
 
 
 def _node_search_filter(state: State, text: str) -> Callable[[str], bool]:
-    """Match `text` as a label selector if it has a sign that no node name has, else as part of a name."""
+    """Return a node filter: by label selector if `text` contains any of `=!(/,`, else by part of the name."""
     if set(text).isdisjoint("=!(/,"):
         return lambda name: text.lower() in name
     try:
@@ -144,7 +147,7 @@ def _headline_gpu_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iter
 
 
 def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
-    """Build a node's row. All bars have one scale, on which the `largest` node is 100 percent."""
+    """Build a node's table row. Its GPU bar is scaled to `largest`, the GPUs of the largest node."""
     failed = max(min(node.failed, node.gpus + node.failed - node.used), 0)
     amounts = {
         "used": node.used,

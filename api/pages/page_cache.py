@@ -16,13 +16,13 @@ _MAX_CACHED_JOBS: Final = 50_000
 
 
 def make_timeout_check(seconds: float | None) -> Callable[[], bool]:
-    """Return a function that checks whether `seconds` have passed since this call. None: never."""
+    """Return a function that is true once `seconds` have passed; never true if `seconds` is None."""
     began = time.monotonic()
     return lambda: seconds is not None and time.monotonic() - began >= seconds
 
 
 class PageCache:
-    """The cache for one log. After `patience_s`, a slow part of a page stops and notes what it left out."""
+    """Caches the slow parts of one cluster's pages. `patience_s` is the time limit for computing one."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -31,7 +31,10 @@ class PageCache:
         self._projection: tuple[int, int, Projection] | None = None
 
     def job_history_since(self, since: int, within_s: float | None) -> Projection:
-        """Return the cached job rows from `since` on (`end` may be old); fail after `within_s` seconds."""
+        """Return the history of all jobs from the time `since`, cached while the log is unchanged.
+
+        The `end` of a cached result may be out of date. Raises ProjectionStopped after `within_s` seconds.
+        """
         position = self._cluster.log.head().position
         if (kept := self._projection) is not None and kept[0] == position and kept[1] <= since:
             return kept[2]

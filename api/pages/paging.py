@@ -24,7 +24,7 @@ class Pager(NamedTuple):
 
 
 def paginate(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
-    """Return the `step` items after the first `after`, and their Pager; past the end, the last page."""
+    """Return `step` items from offset `after`, and their Pager. Too large an offset gives the last page."""
     last = max(len(items) - 1, 0) // step * step
     after = after if after < len(items) else last
     moves: list[tuple[str, int]] = []

@@ -37,7 +37,7 @@ _MARKS: Final = {
 
 
 class PlanSeries(NamedTuple):
-    """The runs under one policy and one set of queues, and the nodes that are `enough` for the goal."""
+    """One chart line: the simulations of one policy and queue setup. `enough` nodes meet the wait goal."""
 
     name: str
     runs: list[RunFigures]
@@ -46,7 +46,7 @@ class PlanSeries(NamedTuple):
 
 
 class Point(NamedTuple):
-    """One run in a chart panel, in percent from the upper left. `is_whole`: all jobs got nodes."""
+    """A simulation's point in a chart, in percent from the top left. `is_whole`: all jobs got nodes."""
 
     x: float
     y: float
@@ -85,7 +85,7 @@ def render_plan_chart(plan: CapacityPlan, goal: WaitGoal | None) -> str:
     for run in plan.runs:
         series.setdefault((run.policy, run.queues), []).append(run)
     answers = {(each.policy, each.queues): each.nodes for each in plan.enough}
-    verdicts = {(each.policy, each.queues): _verdict_text(each) for each in plan.enough}
+    verdicts = {(each.policy, each.queues): _describe_goal_verdict(each) for each in plan.enough}
     has_queues = any(run.queues for run in plan.runs)
     lines = [
         PlanSeries(
@@ -108,7 +108,7 @@ def render_plan_chart(plan: CapacityPlan, goal: WaitGoal | None) -> str:
     )
 
 
-def _verdict_text(answer: GoalVerdict) -> str:
+def _describe_goal_verdict(answer: GoalVerdict) -> str:
     if answer.doubts:
         return answer.sentence
     if answer.nodes is None:

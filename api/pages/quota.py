@@ -58,7 +58,10 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
 
 
 def _paginate_users_and_waiters(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
-    """Return whether it is the chosen queue, and a page (else the first few) of its users and waiters."""
+    """Return whether the queue is selected, and paged lists of the jobs that use or wait for its quota.
+
+    A queue that is not selected lists only its first few jobs.
+    """
     is_chosen = queue.name == query.queue
     parts = ("holders", queue.holders, query.holders), ("waiters", queue.waiters, query.waiters)
     return is_chosen, [

@@ -16,9 +16,10 @@ class BarPart(NamedTuple):
 
 
 def quota_bar_parts(figures: QuotaFigures) -> list[BarPart]:
-    """The parts that are not empty. The whole is the quota, or more if the queue borrows.
+    """Return the non-empty segments of a queue's quota bar: used, borrowed, lent and idle.
 
-    Without a known quota and use, there are none.
+    The full width is the quota plus any borrowed amount. The list is empty if the quota or its usage is
+    unknown.
     """
     if figures.quota is None or figures.used is None:
         return []

@@ -26,7 +26,7 @@ from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.history.timeline import TimeWindow, choose_round_step, window_from_log_start_to_now
+from ganger.history.timeline import TimeWindow, choose_sample_interval, window_from_log_start_to_now
 from ganger.history.times.moments import MOMENT_FORMS, human_time_to_rfc3339, is_position_time_or_age
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
@@ -155,7 +155,10 @@ def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | N
 
 
 def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
-    """Yield the label and `since` value of each preset, such as `last 7 days`. Ages stay valid later."""
+    """Yield the label and `since` parameter of each preset time range, such as `last 7 days`.
+
+    A range that ends now is relative (`-168h`), so that its link stays valid.
+    """
     yield "all", ""
     for name, hours in _PRESETS.items():
         if (span := hours * 3_600 * SECOND) < end - begin:
@@ -190,7 +193,10 @@ class Layer(NamedTuple):
 
 
 class GpuChart(NamedTuple):
-    """The chart of allocated and waiting GPUs. Paths are in percent; a column is left, width, tooltip."""
+    """The chart of allocated and waiting GPUs over time.
+
+    The SVG paths are in percent. Each of `columns` is a tuple of left edge, width and tooltip.
+    """
 
     layers: Sequence[Layer]
     allocatable: str
@@ -205,7 +211,7 @@ class GpuChart(NamedTuple):
 
 def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[str], bool]) -> GpuChart | None:
     """Chart allocated and waiting GPUs between two different times; None if there are no GPUs at all."""
-    step = choose_round_step(since, until, _CHART_COLUMNS)
+    step = choose_sample_interval(since, until, _CHART_COLUMNS)
     edges = [since, *range(since - since % step + step, until, step), until]
     places = [axis_percent(each, since, until) for each in edges]
     series = mean_gpu_series(projection, edges, sees)
@@ -257,7 +263,7 @@ def _format_number(value: float) -> str:
 
 
 def _y_axis_scale(most: float, *, lines: int) -> tuple[float, list[Tick]]:
-    """Return the axis maximum, a little above `most`, and up to `lines` round ticks above 0."""
+    """Return the y-axis maximum, a little above the largest value, and ticks at round numbers."""
     top = max(most, 1) * 1.08
     step = next(n * 10**power for power in count() for n in (1, 2, 5) if top // (n * 10**power) <= lines)
     return top, [Tick(_y_percent(each, top), f"{each:,}") for each in range(0, int(top) + 1, step)]
@@ -280,7 +286,7 @@ class _Column(NamedTuple):
 
 
 def _mean_seconds_in_wait_phase(part: str, group: ReportGroup) -> float:
-    """Return the mean of one part of the wait. The three parts add up to the mean wait."""
+    """Return the jobs' mean seconds in one phase (queue, scheduling or startup) of their total wait."""
     return 3_600 * float(getattr(group.wait_hours, part)) / max(group.jobs, 1)
 
 
@@ -303,7 +309,10 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
 
 
 class _ReportTableRow(NamedTuple):
-    """A row of the report's table. `parts` split the `mean` wait: name, text, left and width in percent."""
+    """A row of the report's table.
+
+    `parts` are the segments of the bar for the mean wait: name, text, left edge and width, in percent.
+    """
 
     name: str
     link: str
@@ -368,7 +377,7 @@ def _group_name(group: ReportGroup) -> str:
 
 
 def _format_cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
-    """Format a row. A group of older jobs has GPU-hours, but no waits."""
+    """Format a row's cells. Wait times are `-` if the row has only jobs created before the period."""
     return [
         each.text(each.value(group)) if group.jobs or each.text is not format_seconds else "-"
         for each in columns.values()

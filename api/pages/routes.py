@@ -204,7 +204,10 @@ def one_cluster_wide(
 
 
 def _render_job_page(request: Request, served: ServedCluster, named: Ref, query: _ObjectQuery) -> Response:
-    """Render the page of a job; if only its Pods are left, that of one. `named` has the URL's kind."""
+    """Render a job's page, or the page of one of its Pods if only those are left.
+
+    The kind in `named` is spelled as in the URL.
+    """
     cluster, sees = served.cluster, make_visibility_predicate(request)
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
@@ -338,7 +341,7 @@ class _Decision(NamedTuple):
 
 
 def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterator[_Decision]:
-    """The attempts that the user sees up to position `until`, newest first."""
+    """Yield the scheduling attempts that the user may see, up to log position `until`, newest first."""
     event_at = cache(cluster.event)  # many refer to the findings of an earlier one
     sees, limit = (
         make_visibility_predicate(request),

@@ -44,7 +44,7 @@ Life = Callable[[TimeWindow], GangTimeline]
 async def render_timeline_part(
     request: Request, served: ServedCluster, page: PageFrame, life: Life | None = None
 ) -> str:
-    """Chart the cluster since the log begins, or during a job. The first chart of a long log is slow."""
+    """Render the chart of cluster usage over the whole log, or over one job's life. Slow at first."""
     return await page.render_slow_part(
         "timeline.html", partial(_timeline_template_values, request, served, page, life)
     )
@@ -94,7 +94,7 @@ def _timeline_template_values(
 def _backlog_chart_values_of_dump(
     request: Request, served: ServedCluster, page: PageFrame
 ) -> dict[str, object]:
-    """Chart the backlog of a saved cluster: it has no past, but its objects show since when jobs wait."""
+    """Return template values for the backlog chart of a cluster dump, derived from its jobs' timestamps."""
     end, is_shown = served.cluster.log.head().at, user_access_of(request).can_see_namespace
     try:
         projection = served.pages.job_history_since(0, page.time_budget_s(served.pages))
@@ -117,7 +117,7 @@ def _backlog_chart_values_of_dump(
 def _parse_time_window(
     cluster: Cluster, query: Mapping[str, str], whole: TimeWindow, possible: TimeWindow
 ) -> TimeWindow | None:
-    """The window in `query`, None if it has neither end. Raises BadRequest, Expired as `parse_time`."""
+    """Parse the chart's time range from the URL; None if it has none. Raises BadRequest or Expired."""
     since = pick_aliased_parameter("since", query.get("since"), "from", query.get("from"))
     until = pick_aliased_parameter("until", query.get("until"), "to", query.get("to"))
     begin, end = parse_time(cluster, *since), parse_time(cluster, *until)
@@ -132,7 +132,10 @@ def _parse_time_window(
 
 
 def _pan_and_zoom_links(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> dict[str, str | None]:
-    """Link to other windows; None where the log has no more. After a zoom, the moment is still in view."""
+    """Return the chart's links `earlier`, `later`, `zoom in` and `zoom out`.
+
+    A link is None if it would not change the time range. Zooming leaves the selected time in view.
+    """
     limits = whole.extended_to(window.end)
     length, half = window.length, window.length // 2
     moment = limits.clamp(page.moment.now)
@@ -144,11 +147,12 @@ def _pan_and_zoom_links(page: PageFrame, window: TimeWindow, whole: TimeWindow) 
         "zoom out": limits.subwindow(window.begin - half, 2 * length),
     }
     return {
-        name: None if other == window else _window_link(page, other, whole) for name, other in others.items()
+        name: None if other == window else _link_to_time_window(page, other, whole)
+        for name, other in others.items()
     }
 
 
-def _window_link(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
-    """Link to this page with another time window. One that ends with the log has no `to`, so it grows."""
+def _link_to_time_window(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
+    """Link to this page with another time range, left open-ended if it reaches the end of the log."""
     end = None if window.end == whole.end else format_url_time(window.end)
     return page.link_with_parameters(_NO_WINDOW | {"from": format_url_time(window.begin), "to": end})

@@ -30,7 +30,7 @@ def css_tone_of(status: Effect | None) -> Tone:
 
 
 def build_stage_row(answer: Explanation) -> list[StageInRow]:
-    """Return all stages in order, each with its gravest finding; none if no finding is shown."""
+    """Return each stage of a job's start with its worst status; empty if there are no findings to show."""
     findings = findings_to_show(answer)
     if not findings:
         return []

@@ -21,7 +21,10 @@ RIVALS_PER_PAGE: Final = 20
 async def render_story_part(
     request: Request, cluster: Cluster, page: PageFrame, job: Ref, after: int, after_rivals: int
 ) -> str:
-    """Render the job's history after position `after`, and its competitors after `after_rivals`."""
+    """Render the job's history and the list of the jobs that delayed it.
+
+    The history starts after log position `after`, and the list at offset `after_rivals`.
+    """
 
     def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}

@@ -73,7 +73,7 @@ _environment.filters |= {
     "no_help": answer.no_remedy_message,
     "pod_counts": answer.format_pod_counts,
     "quotes": answer.agreement_text_by_quote,
-    "warnings_beside": answer.unquoted_warnings,
+    "warnings_beside": answer.warnings_not_yet_shown,
     "result": answer.describe_remedy_test_result,
     "stages": build_stage_row,
     "subject": _subject_title,
@@ -107,7 +107,7 @@ def render_template(template: str, values: Mapping[str, Any]) -> str:
 
 
 class PageInParts(StreamingResponse):
-    """A page which is sent in `parts`. `minimal` is the same page without the slow ones."""
+    """An HTML page that is streamed in chunks. `minimal` is the same page without its slow parts."""
 
     def __init__(self, minimal: Response, parts: AsyncIterator[bytes]) -> None:
         super().__init__(parts, minimal.status_code, _HEADERS, media_type=minimal.headers["content-type"])
@@ -115,9 +115,9 @@ class PageInParts(StreamingResponse):
 
 
 def stream_page_parts(page: Response, *later: Callable[[], Awaitable[str]]) -> Response:
-    """Send `page` up to `LATER_MARKER` at once, then each `later` part when it is ready, then the rest.
+    """Stream a page: the HTML up to `LATER_MARKER` at once, each slow part when ready, then the rest.
 
-    Browsers show what they have so far, also without scripts.
+    Browsers display the HTML as it arrives, even without JavaScript.
     """
     before, marker, after = bytes(page.body).partition(LATER_MARKER.encode())
 

@@ -20,14 +20,14 @@ _STEPS: Final = (
 
 
 class Tick(NamedTuple):
-    """A round time, `percent` of the way from the left end of the axis."""
+    """A labelled mark on a chart axis, with its position in percent."""
 
     percent: float
     label: str
 
 
 def time_ticks(begin_us: int, end_us: int) -> list[Tick]:
-    """Return at most `MAX_TICKS` round times in the range. Among hours, midnight is labelled by date."""
+    """Return up to `MAX_TICKS` axis marks at round times. Midnight is labelled with its date."""
     times, label = next(each for each in _tick_candidates(begin_us, end_us) if len(each[0]) <= MAX_TICKS)
     return [Tick(axis_percent(time, begin_us, end_us), _format_tick_label(time, label)) for time in times]
 

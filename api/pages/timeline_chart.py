@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.node_users import AttemptInTime
-from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, choose_round_step
+from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, choose_sample_interval
 from ganger.history.times.moments import Moment
 from ganger.report.gpu_time_series import (
     Level,
@@ -50,7 +50,7 @@ class Column(NamedTuple):
 
 
 class AttemptMark(NamedTuple):
-    """The attempts in the time of one column; `position` and `outcome` are those of the last one."""
+    """A chart marker for the scheduling attempts in one column, with the last one's position and outcome."""
 
     column: int
     position: int
@@ -59,11 +59,11 @@ class AttemptMark(NamedTuple):
 
 
 class Chart(NamedTuple):
-    """One resource over time. `in_use`, `admitted`, `requested` and `allocatable` are SVG paths.
+    """The chart of one resource's usage over time.
 
-    `requested` is all that is in use or waits, and `admitted` the same without what is in a queue.
-
-    `scale` has amounts, in percent from the top. `shown` is the column of the page's moment, if there is one.
+    `in_use`, `admitted`, `requested` and `allocatable` are SVG paths. `requested` is usage plus waiting
+    demand; `admitted` is the same without jobs that a queue has not admitted. `scale` has the y-axis ticks,
+    in percent from the top. `shown` is the column of the selected time, if any.
     """
 
     resource: str
@@ -79,9 +79,9 @@ class Chart(NamedTuple):
 
 
 def column_start_times(window: TimeWindow) -> range:
-    """Round times at equal distances, just enough to enclose `window`."""
+    """Return the start times of the chart's columns: round, evenly spaced, and covering `window`."""
     short = (step for step in _SHORT_STEPS if window.length < step * _COLUMNS)
-    step = next(short, None) or choose_round_step(*window, _COLUMNS)
+    step = next(short, None) or choose_sample_interval(*window, _COLUMNS)
     return range(window.begin - window.begin % step, window.end + -window.end % step + step, step)
 
 
@@ -92,7 +92,7 @@ def _resource_names_in(moments: Iterable[TimelineMoment]) -> list[str]:
 
 
 def _resource_amounts_over_time(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
-    """The amounts of one resource, or of CARDS."""
+    """Return the allocatable, used and waiting amounts of a resource (or of GPU cards) at each moment."""
     amounts = (
         (each.gpus if resource == CARDS else each.resources.get(resource)) or _NO_AMOUNTS for each in moments
     )
@@ -100,7 +100,7 @@ def _resource_amounts_over_time(moments: Iterable[TimelineMoment], resource: str
 
 
 def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], resource: str) -> Chart:
-    """Build the chart of `resource`, with a column for each of `starts`, `times` and `levels`."""
+    """Build the chart of a resource's usage over time. The three sequences have one item per column."""
     requested = [each.in_use + each.waiting for each in levels]
     most = max(each.allocatable for each in levels)
     top = max(most, *requested)
@@ -153,10 +153,10 @@ def _describe_used_and_waiting(level: Level, resource: str) -> str:
 
 
 def column_index_of_moment(chart: Chart, shown: Moment, last_position: int) -> int | None:
-    """The column of the page's moment, None if the chart ends before it or begins after it.
+    """Return the index of the chart column for the selected time; None if that is outside the chart.
 
-    The last column can be the present, which is a little later than the page. So it stands for each moment
-    with its position after the column before it.
+    The last column can be the present, slightly later than the page's time. So it also matches any time after
+    the previous column, if the log position is `last_position`.
     """
     starts, columns = chart.starts, chart.columns
     if shown.position == last_position and shown.now > starts[-1] - starts.step:
@@ -165,7 +165,7 @@ def column_index_of_moment(chart: Chart, shown: Moment, last_position: int) -> i
 
 
 def _column_index_at(columns: Sequence[Column], time: int) -> int:
-    """The last column that does not begin after `time`."""
+    """Return the index of the last chart column that starts at or before `time`."""
     return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
@@ -177,8 +177,8 @@ def _svg_step_path(amounts: Sequence[float], allocatable: float, top: float) -> 
 def _y_coordinate(amount: float, allocatable: float, top: float) -> float:
     """Return how far below the top of the chart an amount is drawn.
 
-    A long queue would leave no height for what is in use. So what nodes have gets at least the lower half,
-    and the upper half then has a scale of its own.
+    A large backlog would flatten the usage curve. So amounts up to `allocatable` get at least the lower half
+    of the chart, and the upper half then has its own scale.
     """
     if not 0 < 2 * allocatable < top:
         share = amount / (top or 1)
@@ -190,7 +190,7 @@ def _y_coordinate(amount: float, allocatable: float, top: float) -> float:
 
 
 def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tick]:
-    """Yield a tick for the allocatable amount, and one for the top if both labels fit."""
+    """Yield a tick at the allocatable amount, and one at the chart's maximum if both labels fit."""
     depth = _y_coordinate(allocatable, allocatable, top)
     if top and depth >= HEIGHT / 5:
         yield Tick(
@@ -207,7 +207,10 @@ def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tic
 
 
 class ChartView(NamedTuple):
-    """The series that the chart shows, and the choices. `is_unfinished`: counting queued jobs timed out."""
+    """The data series that the timeline chart shows, and the resources that the user can switch to.
+
+    `is_unfinished` is true if counting the queued jobs timed out.
+    """
 
     resources: Sequence[str]
     resource: str
@@ -225,7 +228,7 @@ class ChartView(NamedTuple):
         }
 
     def _legend_entries(self) -> Iterator[tuple[str, str]]:
-        """The style and the meaning of each colour."""
+        """Yield the CSS class and the label of each entry in the chart's legend."""
         yield "key runs", "started" if self.resource == JOBS else "in use"
         if self.resource == JOBS or any(each.queued for each in self.levels):
             yield from (
@@ -245,35 +248,38 @@ def choose_chart_view(
     times: Sequence[int],
     moments: Sequence[TimelineMoment],
 ) -> ChartView:
-    """Return the series of the resource that the user chose, else of the first, at `times`."""
+    """Return the chart data for the resource that the user selected, by default the first available."""
     resources, chosen = _resource_names_in(moments), page.chosen.get("resource")
     if page.has_queues:
         try:
             projection = served.pages.job_history_since(times[0], page.time_budget_s(served.pages))
         except ProjectionStopped:
             chosen = None if chosen in (CARDS, JOBS) else chosen
-            return _view_of_pod_requests(moments, resources, chosen)._replace(is_unfinished=True)
+            return _pod_requests_chart_view(moments, resources, chosen)._replace(is_unfinished=True)
         view = backlog_chart_view(request, page, projection, times)
         every = [*view.resources, *resources]
         if chosen in (None, *view.resources):
             return view._replace(resources=every)
         note = "This counts the requests of Pods. A job that waits in a queue mostly has none."
-        return _view_of_pod_requests(moments, every, chosen)._replace(note=note)
+        return _pod_requests_chart_view(moments, every, chosen)._replace(note=note)
     if not page.sees_all:
-        return _view_of_pod_requests(moments, resources, chosen)
+        return _pod_requests_chart_view(moments, resources, chosen)
     counted = add_gpu_counts_to_moments(served.cluster, moments, is_asked=chosen == CARDS)
     if counted is None:  # it takes long, so the cards come last
-        return _view_of_pod_requests(moments, [*resources, CARDS] if resources else [], chosen)
+        return _pod_requests_chart_view(moments, [*resources, CARDS] if resources else [], chosen)
     if chosen == CARDS or any(each.gpus_differ_from_resources for each in counted.moments):
-        view = _view_of_pod_requests(counted.moments, [CARDS, *resources], chosen)
+        view = _pod_requests_chart_view(counted.moments, [CARDS, *resources], chosen)
         return view._replace(note=counted.guessed if view.resource == CARDS else "")
-    return _view_of_pod_requests(moments, resources, chosen)
+    return _pod_requests_chart_view(moments, resources, chosen)
 
 
 def backlog_chart_view(
     request: Request, page: PageFrame, projection: Projection, times: Sequence[int]
 ) -> ChartView:
-    """Show GPU cards if there are any, unless the user chose jobs. Only visible jobs count as waiting."""
+    """Return chart data in GPUs, or in job counts if the user chose that or there are no GPUs.
+
+    Only jobs that the user may see count as waiting.
+    """
     is_shown = cache(user_access_of(request).can_see_namespace)
     cards = gpu_supply_and_demand_at(projection, times, is_shown)
     resources = [CARDS, JOBS] if any(map(any, cards)) else [JOBS]
@@ -289,7 +295,7 @@ def backlog_chart_view(
     )
 
 
-def _view_of_pod_requests(
+def _pod_requests_chart_view(
     moments: Sequence[TimelineMoment], resources: Sequence[str], chosen: str | None
 ) -> ChartView:
     resource = chosen or next(iter(resources), CPU)

@@ -62,9 +62,10 @@ async def render_remedies_part(
 def remedies_template_values(
     answer: Explanation, shown: Explanation, linked: Collection[str] = ()
 ) -> dict[str, object]:
-    """Return the values of `help.html`. Each remedy has its name if that is `linked` to a comparison.
+    """Return the template values of `help.html`, the list of remedies.
 
-    The search can find another outlook than the count that is `shown`. Then its headline replaces that one.
+    Remedies named in `linked` get a link to their what-if page. If the search for remedies (`answer`) gives
+    another headline than the page's explanation (`shown`), the new headline replaces the old.
     """
     remedies = remedies_of(answer)
     names = (name if name in linked else "" for name in url_names_of_changes(remedies))
@@ -114,7 +115,7 @@ def what_if(
 
 
 class TwoCurves(NamedTuple):
-    """One amount without and with the change, as SVG paths in a square of 100 whose top is `most`."""
+    """Two SVG paths (100 by 100) of an amount over time, without and with a remedy. `most` is the maximum."""
 
     label: str
     kind: str
@@ -170,7 +171,7 @@ class RemedyComparisonView:
 
     @property
     def manifests(self) -> list[str]:
-        """The first documents of the change, in YAML."""
+        """Return the first few manifests that the remedy applies, as YAML."""
         documents = filter(None, (self._tried.configuration, *self._tried.apply[:MAX_SHOWN]))
         return [format_json_or_yaml(each, "yaml") for each in documents]
 
@@ -188,7 +189,7 @@ class RemedyComparisonView:
             yield TwoCurves(label, kind, format_amount(resource, most), *paths)
 
     def bars(self, jobs: Sequence[AffectedJob]) -> BarChart:
-        """Two rows for each of the first `jobs`: without the change, then with it."""
+        """Build a bar chart of the first few affected jobs, each with a row without and with the remedy."""
         rows = []
         for job in jobs[:MAX_SHOWN]:
             first = next(iter(job.without.periods), None)

@@ -29,7 +29,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRout
 
 
 class _Payload(msgspec.Struct, rename="camel"):
-    """The fields of an attempt by which it is filtered, and the reference to its findings."""
+    """The fields for filtering a scheduling attempt. `same_as` is an earlier one with the same findings."""
 
     entity: str
     outcome: str
@@ -109,7 +109,7 @@ def _matching_attempts(
     until: int | None,
     sees: Callable[[str], bool],
 ) -> Iterator[StoredEvent]:
-    """The selected attempts after `after` and up to `until`, newest first."""
+    """Yield the scheduling attempts that match the filters, between two log positions, newest first."""
     if subject is None:
         found = newest_decisions(cluster, after=after, until=until)
     else:

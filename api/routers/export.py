@@ -17,7 +17,7 @@ from ganger.api.schemas import Head, openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
 from ganger.history.times.moments import MOMENT_FORMS
-from ganger.replay.exporting.log_window import align_range_to_batches, build_window_beginning
+from ganger.replay.exporting.log_window import align_range_to_batches, build_start_with_older_events
 from ganger.store.files.archive import head_and_export_lines
 from ganger.store.verify import verify_log_start
 
@@ -34,9 +34,10 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRout
 
 
 async def _acquire_export_slot(request: Request) -> AsyncIterator[None]:
-    """Occupy an export slot until the file is sent.
+    """Occupy one of the limited slots for concurrent exports until the file is sent.
 
-    The slot of a question covers only the first state of a window, so that slow clients delay no `why`.
+    The slot shared with `why` requests is used only to compute the initial state, so slow downloads do not
+    delay them.
     """
     async with concurrency_limits_of(request).exports.acquire(request):
         yield
@@ -65,7 +66,9 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
     with cluster.log.consistent_view() as frozen:
         verify_log_start(frozen)
     # The events are read in short transactions, so a slow client does not block the database.
-    _, lines = head_and_export_lines(cluster.log, beginning=build_window_beginning(cluster, begin), until=end)
+    _, lines = head_and_export_lines(
+        cluster.log, beginning=build_start_with_older_events(cluster, begin), until=end
+    )
     return _StreamWithSendTimeout(
         _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}
     )

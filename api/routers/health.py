@@ -55,7 +55,7 @@ def _ended_worker_errors(clusters: Clusters) -> list[str]:
 
 
 def _probe_response(request: Request, failed: Sequence[str], code: int) -> Response:
-    """The answer to a probe. A probe has no token, so a server that asks for tokens only logs the errors."""
+    """Respond to a probe with `ok` or the errors. A server that requires tokens only logs the details."""
     if failed and access_policy_of(request).authority is not None:
         log.warning("%s: %s", request.scope["path"], "; ".join(failed))
         return PlainTextResponse("[-]failed: see the server's log", status_code=code)

@@ -152,7 +152,7 @@ def _history_selection_from_query(cluster: Cluster, ref: Ref, query: HistoryQuer
 
 
 def _page_events_plus_one(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
-    """The events of a page, and the first one of the next page."""
+    """Return one page of events plus one extra, which shows whether a next page exists."""
     count, is_newest = query.limit + 1, query.order == "newest"
     needed = None if is_newest or query.type else count
     events = excerpt.events(after=query.after, before=query.before, limit=needed)
@@ -166,7 +166,7 @@ def _etag_matches(if_none_match: str | None, tag: str) -> bool:
 
 
 def _page_etag(page: Sequence[StoredEvent], *, more: bool) -> str:
-    """An ETag: where the page begins, and the hash of its newest event, which covers all earlier ones."""
+    """Return the ETag of a history page, from its first log position and its newest event's chained hash."""
     if not page:
         return '"0"'
     return f'"{page[0].position}-{max(page[0], page[-1]).hash.hex()}-{more:d}"'

@@ -85,7 +85,7 @@ def _build_router(resource: Resource) -> APIRouter:
 
 
 def _validate_list_query(query: ListQuery) -> None:
-    """Raise MethodNotAllowed for a watch, Invalid as for other lists."""
+    """Raise MethodNotAllowed for a watch request, and Invalid for invalid list options."""
     if query.watch:
         raise MethodNotAllowed(
             "Events cannot be watched, since they are computed from the log: list them again"
@@ -94,7 +94,7 @@ def _validate_list_query(query: ListQuery) -> None:
 
 
 def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
-    """The moment up to which `query` selects Events. Raises Expired for the future, BadRequest."""
+    """Return the point in the log up to which to read Events. Raises Expired (future) or BadRequest."""
     if isinstance(query, ListQuery) and query.resume:
         resume = decode_continue_token(query.resume)
         check_not_future(cluster, resume.position, "continue")
@@ -107,7 +107,7 @@ def moment_from_query(cluster: Cluster, query: GetQuery) -> Moment:
 def _get_event(
     cluster: Cluster, resource: Resource, namespace: str, name: str, then: Moment
 ) -> dict[str, Any]:
-    """The Event as it was at `then`, however old it is. Raises NotFound."""
+    """Return a Kubernetes Event by name as of the given moment, with no age limit. Raises NotFound."""
     for event in events_about_pod(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
         if event.name == name:
             return _event_formatter(resource)(event)
@@ -117,8 +117,10 @@ def _get_event(
 def _list_events(
     cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
 ) -> dict[str, Any]:
-    """An `EventList` as of `then`, by namespace and name: of the last hour, or all of a Pod that the fields
-    name. Raises BadRequest."""
+    """Return an `EventList` as of the given moment, sorted by namespace and name. Raises BadRequest.
+
+    It has the Events of the last hour, or all Events of a Pod if the field selector names one.
+    """
     labels = parse_label_selector(query.label_selector)
     fields = parse_field_selector(query.field_selector, resource.kind.qualified_name)
     resume = decode_continue_token(query.resume) if query.resume else None

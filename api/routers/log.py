@@ -11,10 +11,10 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.kubernetes.reading import parse_resource_version
 from ganger.api.log_stream import (
     MEDIA_TYPE,
+    prepend_sse_comment,
     read_filtered_events,
     resolve_start_position,
     stream_sse_events,
-    with_opening_comment,
 )
 from ganger.api.replies import JSON, encode_log_item, encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import Entry, Head, openapi_responses
@@ -73,7 +73,7 @@ async def log(
         await run_in_threadpool(check_not_future, served.cluster, start, field)
         await run_in_threadpool(resolve_start_position, events, start)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-        frames = with_opening_comment(stream_sse_events(events, served.tail, start, subjects, types))
+        frames = prepend_sse_comment(stream_sse_events(events, served.tail, start, subjects, types))
         return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
     await run_in_threadpool(check_not_future, served.cluster, after, "after")
     found = await run_in_threadpool(read_filtered_events, events, after, limit + 1, subjects, types)

@@ -132,14 +132,16 @@ async def _list_with_concurrency_limit(
     request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
     listed = partial(_list_or_watch, request, served, resource, namespace, query)
-    if needs_past_state(request) or not _is_long_list(served.cluster.count(resource.kind), query):
+    if needs_past_state(request) or not _is_expensive_list_request(
+        served.cluster.count(resource.kind), query
+    ):
         return await run_in_threadpool(listed)
     async with concurrency_limits_of(request).lists.acquire(request):
         return await run_in_threadpool(listed)
 
 
-def _is_long_list(count: int, query: ListQuery) -> bool:
-    """Whether a list of `count` objects may have to read more than `LARGE_LIST_SIZE` of them."""
+def _is_expensive_list_request(count: int, query: ListQuery) -> bool:
+    """Return whether a list request may have to read more than `LARGE_LIST_SIZE` objects."""
     selects = query.label_selector or query.field_selector
     return count > LARGE_LIST_SIZE and (bool(selects) or not 0 < query.limit <= LARGE_LIST_SIZE)
 
@@ -157,7 +159,7 @@ def _list_or_watch(
 
 
 def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str) -> None:
-    """Add the GET of an object. For its status the answer is the same."""
+    """Add the GET route for an object, or for its `/status`, which also returns the whole object."""
 
     @router.get(
         path,
@@ -261,8 +263,10 @@ def _add_put_and_patch_routes(
 
 
 def _path_namespace(request: Request) -> str | None:
-    """The namespace in the path; None for a cluster-wide kind. It is not a parameter of the routes'
-    functions, since only some of the paths have it."""
+    """Return the namespace in the URL path; None for a cluster-scoped kind.
+
+    The route functions cannot take it as a parameter, since only some paths have it.
+    """
     namespace: str | None = request.path_params.get("namespace")
     return namespace
 
@@ -270,7 +274,7 @@ def _path_namespace(request: Request) -> str | None:
 def _openapi_extra(
     resource: Resource, *, body: tuple[str, ...] = (), example: dict[str, Any] | None = None
 ) -> dict[str, Any]:
-    """Additions to the OpenAPI document: the namespace in the path, and the body."""
+    """Return a route's extra OpenAPI entries: the namespace path parameter and the request body."""
     extra: dict[str, Any] = {}
     if resource.kind.namespaced:
         namespace = {"name": "namespace", "in": "path", "required": True, "schema": {"type": "string"}}

@@ -34,7 +34,7 @@ def check(request: Request, served: ExistingCluster, against_current: AgainstCur
 
 
 class _CancellableLog(StoredLog):
-    """A log that raises BadRequest once the client of `request` has left."""
+    """An event log whose iteration aborts with BadRequest when the HTTP client disconnects."""
 
     def __init__(self, log: EventLog, request: Request) -> None:
         super().__init__(log)

@@ -19,7 +19,7 @@ from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
-from ganger.whatif.unknown_kinds import unjudged_results_of_unknown_jobs
+from ganger.whatif.unknown_kinds import results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, WhatIf, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -114,7 +114,7 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
             question.drain,
         ),
         all_waiting=question.all_waiting,
-        unknown=unjudged_results_of_unknown_jobs(question.apply, cluster.state),
+        unknown=results_for_unknown_job_kinds(question.apply, cluster.state),
     )
 
 

@@ -133,7 +133,10 @@ def _validate_level(level: int) -> None:
 def _job_explanation_response(
     request: Request, served: ServedCluster, named: Ref, at: Moment | None, level: int, deadline: float | None
 ) -> Response:
-    """Explain a job; if only its Pods are left, one of them. `named` has the URL's kind."""
+    """Respond with the explanation of a job, or of one of its Pods if only those are left.
+
+    The kind in `named` is spelled as in the URL.
+    """
     _validate_level(level)
     cluster, (position, now) = served.cluster, at or (None, None)
     state = cluster.state if position is None else cluster.state_at(position)
@@ -191,7 +194,7 @@ def visible_unstarted_jobs(
     on_started: Callable[[Case], None] = lambda _: None,
     within_s: float | None = None,
 ) -> UnstartedJobs:
-    """The jobs that have not started, as far as the user sees them and they are checked `within_s`."""
+    """Diagnose the unstarted jobs that the user may see, stopping after `within_s` seconds if given."""
     jobs = unstarted_jobs_overview(
         cluster, at, namespace, make_visibility_predicate(request.scope), on_started, within_s=within_s
     )

@@ -65,7 +65,7 @@ class TenantFilter:
 def redact_page_values(
     request: Mapping[str, Any], values: Mapping[str, object], status: int = HTTPStatus.OK
 ) -> dict[str, object]:
-    """The `values` for a template, as the user may see them. It can wait, so call it in a thread."""
+    """Redact the names that the user may not see from template values. It can block: use a thread."""
     answer = request.get(_ANSWER)
     if answer is None:
         return dict(values)
@@ -75,9 +75,9 @@ def redact_page_values(
 
 
 def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], bool]:
-    """Return a test of whether the user sees an object, by its subject, for lists and searches.
+    """Return a function that checks whether the user may see an object, given as `Kind/namespace/name`.
 
-    It can wait, so call it in a thread, and not with a lock.
+    That function can block, so call it in a thread and without holding a lock.
     """
     access = user_access_of(request)
 
@@ -107,7 +107,7 @@ class _RedactingResponse:
         self._unsent = b""
 
     def make_text_redactor(self, *, is_refusal: bool) -> TextRedactor:
-        """Build a redactor that knows all names up to now, so call this after reading the data."""
+        """Build a redactor from the names now in the log. Call it after reading the response's data."""
         served = self._scope["app"].state.clusters.get_if_open(self._cluster)
         index = NameIndex() if served is None else served.names.catch_up(served.cluster.log)
         sees = partial(self._can_see_namespace, index)
@@ -117,7 +117,10 @@ class _RedactingResponse:
         return ErrorTextRedactor(sees, self._cluster, set(written))
 
     def _can_see_namespace(self, index: NameIndex, namespace: str) -> bool:
-        """The namespace of an allowed request is visible. Kubernetes is asked only about real ones."""
+        """Return whether the user may see a namespace. That of an authorized request is always visible.
+
+        Kubernetes is asked for access only to namespaces that occur in the log.
+        """
         return namespace in self._asked or (
             index.is_namespace(namespace) and self._access.can_see_namespace(namespace)
         )
@@ -173,7 +176,7 @@ class _RedactingResponse:
         )
 
     def _redact_body(self, body: bytes) -> bytes:
-        """Raises Forbidden for a media type which cannot be filtered."""
+        """Redact a response body. Raises Forbidden for a media type that cannot be redacted."""
         if not body:
             return body
         media_type = self._headers.get("content-type", "").partition(";")[0]

@@ -20,7 +20,7 @@ _REFUSED_VALUE: Final = 'Invalid value: "'
 
 
 def may_be_name(found: re.Match[str]) -> bool:
-    """Whether a word may be a name in its text. A common word may be one, as in `job 17` or `"storage"`."""
+    """Return whether a matched word may be an object name. Context counts: `17` may be one in `job 17`."""
     word, text, start, end = found[0], found.string, *found.span()
     if not is_common_word(word):
         return True
@@ -33,7 +33,10 @@ def may_be_name(found: re.Match[str]) -> bool:
 
 
 def is_common_word(word: str) -> bool:
-    """Return whether `word` cannot be a name. That includes `minCount`: names have no capital letters."""
+    """Return whether a word is safe to show as general vocabulary, a number or a kind.
+
+    A word with capital letters, such as `minCount`, is safe too: Kubernetes names are lowercase.
+    """
     if word.lower() in MESSAGE_WORDS or _FIGURE.fullmatch(word):
         return True
     return word.isascii() and word.isalpha() and (not word.islower() or find_kind(word) is not None)

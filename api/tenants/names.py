@@ -51,19 +51,22 @@ _decode = msgspec.json.Decoder(_NamingLine).decode
 
 
 def namespace_of(subject: str) -> str | None:
-    """The namespace which the object is in, or which it is. None for other cluster-wide objects."""
+    """Return an object's namespace (for a Namespace, its name); None for other cluster-scoped objects."""
     kind, *key = subject.split("/")
     return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
 
 
 def needs_cluster_wide_right(subject: str) -> bool:
-    """Whether only users who see all namespaces see the object. A volume is also for those that claim it."""
+    """Return whether the object is visible only to users who may see all namespaces.
+
+    False for a PersistentVolume, which the namespaces that claim it may see too.
+    """
     kind, slash, _ = subject.partition("/")
     return bool(slash) and kind in CROSS_NAMESPACE_KINDS and kind != PERSISTENT_VOLUME.name
 
 
 class _NamespaceWords:
-    """The words of one namespace's manifests and messages, with limits that no other tenant shares."""
+    """The words in one namespace's manifests and messages. Each namespace has its own size limit."""
 
     def __init__(self) -> None:
         self.last_seen = 0
@@ -86,7 +89,7 @@ class _NamespaceWords:
 
 
 class NameIndex:
-    """The words of all manifests in a log, also of deleted objects. It is empty until `catch_up`."""
+    """Indexes which namespaces use which words in a log, including deleted objects. `catch_up` fills it."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -117,14 +120,17 @@ class NameIndex:
         return word in self._namespaces
 
     def is_cluster_wide_word(self, word: str) -> bool:
-        """Whether a cluster-wide object has used `word`."""
+        """Return whether the word occurs in the manifest of a cluster-scoped object."""
         return self._shared.has(word)
 
     def namespaces_using_word(self, word: str) -> list[str]:
         return [name for name, words in self._namespaces.copy().items() if words.own.has(word)]
 
     def namespaces_with_message_word(self, word: str, *, alone: bool = False) -> list[str]:
-        """Return the namespaces whose status messages may contain `word`; if `alone`, consist of it."""
+        """Return the namespaces in which a status message may contain the word.
+
+        If `alone` is set, the word must be the whole message.
+        """
         return [
             name
             for name, words in self._namespaces.copy().items()
@@ -136,7 +142,11 @@ class NameIndex:
         return list(self._claimants.get(subject, ()))
 
     def _forget_before(self, position: int) -> None:
-        """Drop the words last seen before `position`, the previous prune: responses may need later ones."""
+        """Drop the words that were last seen before a log position.
+
+        The caller passes the position of the previous log pruning, since responses may still need later
+        words.
+        """
         self._shared.forget_before(position)
         for name, words in self._namespaces.copy().items():
             if words.last_seen < position:
@@ -194,15 +204,16 @@ def _claim_ref_namespace(event: _NamingLine) -> str | None:
 
 
 def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
-    """Yield the words of JSON `parts`, without most numbers: each event has a new resourceVersion."""
+    """Yield the words in JSON fragments. Numbers, such as resourceVersions, count only as a `name`."""
     text = b" ".join(parts).decode()
     return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))
 
 
 class BoundedWordSet:
-    """Words, each with the position at which it was last seen. Threads may read while one writes.
+    """A size-limited set of words with their last log positions. Threads may read while one writes.
 
-    Words over the limit are dropped. Show a word only if the set `has` it, and hide one if it `may_have` it.
+    Words over the limit are dropped, and `may_have` is then true for any word. So use `has` to decide to show
+    a word, and `may_have` to decide to hide one.
     """
 
     def __init__(self) -> None:

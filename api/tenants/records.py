@@ -42,9 +42,10 @@ _UNFILTERED_FIELDS: Final = ("apiVersion", "metadata", "spec")
 
 
 def redact_value(value: Any, texts: TextRedactor, *, hidden: bool = False) -> Any:
-    """A copy of `value` without hidden names. `hidden`: it is a part of a record about a hidden object.
+    """Return a copy of `value` with all names that the user may not see redacted.
 
-    Raises TypeError for a value whose fields cannot be read.
+    Set `hidden` if the value belongs to an object that the user may not see. Raises TypeError for a value
+    whose fields cannot be read.
     """
     if isinstance(value, _NAMELESS_TYPES):
         return value
@@ -121,7 +122,7 @@ def _mapping_field_or_empty(fields: Mapping[str, Any], name: str) -> Mapping[str
 
 
 def _redact_all_but_amounts(value: Any, texts: TextRedactor) -> Any:
-    """Return only the numbers, amounts and subjects of `value`."""
+    """Redact everything in `value` except numbers, resource amounts and visible object references."""
     if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):

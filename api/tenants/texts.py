@@ -51,7 +51,7 @@ _SEVERAL = re.compile(rf"\bPods {re.escape(HIDDEN_KEY)}(?:, {re.escape(HIDDEN_KE
 
 
 def humanize_hidden_names(text: str) -> str:
-    """`text` with `a Pod in another namespace` for `Pod (hidden)/(hidden)`."""
+    """Replace placeholders such as `Pod (hidden)/(hidden)` with `a Pod in another namespace`."""
     text = _ONE.sub(r"a \1 in another namespace", _SEVERAL.sub("Pods in other namespaces", text))
     return text.replace(HIDDEN_KEY, "a job in another namespace")
 
@@ -67,14 +67,14 @@ class TextRedactor:
         self._namespaces_told = cache(index.namespaces_with_message_word)
 
     def namespace_of_reference(self, text: str) -> str | None:
-        """The namespace if all of `text` is a subject or a key with one, else None."""
+        """Return the namespace if `text` is exactly a reference like `[Kind/]namespace/name`; else None."""
         if _SUBJECT.fullmatch(text):
             return namespace_of(text)
         key = _KEY.fullmatch(text)
         return key["namespace"] if key and self._may_be_namespaced_name(key) else None
 
     def is_hidden_object(self, text: str) -> bool:
-        """Whether `text` is the subject or the key of an object which the user may not see."""
+        """Return whether `text` is a reference to an object that the user may not see."""
         if needs_cluster_wide_right(text):
             return True
         namespace = self.namespace_of_reference(text)
@@ -83,7 +83,7 @@ class TextRedactor:
         )
 
     def __call__(self, text: str) -> str:
-        """`text` without hidden names. A subject keeps its kind and its form."""
+        """Return `text` with hidden names redacted. In `Kind/namespace/name`, the kind stays."""
         if text not in self._filtered:
             self._filtered[text] = (
                 _redact_reference(text) if self.is_hidden_object(text) else self._redact_free_text(text)
@@ -91,7 +91,7 @@ class TextRedactor:
         return self._filtered[text]
 
     def redact_link(self, url: str) -> str:
-        """Filter only the path of a link that ganger made: its query repeats the request."""
+        """Redact the path of one of ganger's links. Its query only repeats the user's own request."""
         return _PATH.sub(self._redact_path, url)
 
     def _redact_free_text(self, text: str) -> str:
@@ -112,7 +112,7 @@ class TextRedactor:
         return kind + HIDDEN_KEY if is_key and not self.sees(namespace) else found[0]
 
     def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
-        """Return whether `a/b` may be `namespace/name`, also of an unknown namespace; `and/or` is not."""
+        """Return whether a match `a/b` may be a `namespace/name`, unlike ordinary words such as `and/or`."""
         word = found["namespace"]
         return self._index.is_namespace(word) or not (is_common_word(word) or self._is_visible_word(word))
 
@@ -126,7 +126,7 @@ class TextRedactor:
         return HIDDEN if is_foreign else word
 
     def _is_visible_word(self, word: str) -> bool:
-        """Whether an object which the user sees has `word`."""
+        """Return whether the word is the cluster's name, or occurs in an object that the user may see."""
         index = self._index
         return (
             word == self._cluster
@@ -135,9 +135,10 @@ class TextRedactor:
         )
 
     def _may_be_from_foreign_message(self, found: re.Match[str]) -> bool:
-        """Return whether another program may have written the word. A uid in a sentence counts, too.
+        """Return whether the word may come from another component's status message, or may be a uid.
 
-        A word alone is mostly a field or one of its states.
+        If the word is the whole text, it is usually a field name or a state, so it must match a whole
+        message.
         """
         word, text = found[0], found.string
         may_be_uid = text.startswith(_BEFORE_ANY_UID) or (word != text and _UID.search(word))
@@ -147,7 +148,7 @@ class TextRedactor:
 
 
 class ErrorTextRedactor(TextRedactor):
-    """Redacts error messages by the form of names alone. `written` are the words of the request."""
+    """Redacts anything in an error message that looks like a name, unless the user's request contained it."""
 
     def __init__(self, sees: Callable[[str], bool], cluster: str, written: Container[str]) -> None:
         super().__init__(NameIndex(), sees, cluster)
@@ -157,7 +158,7 @@ class ErrorTextRedactor(TextRedactor):
         return word in self._written
 
     def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
-        """Treat `a/b` as a name unless the request has both words: a guessed namespace is not enough."""
+        """Treat `a/b` as an object name, unless `a` is a common word or the request contains both words."""
         return not (
             is_common_word(found["namespace"]) or all(map(self._is_visible_word, WORD.findall(found[0])))
         )
@@ -168,7 +169,4 @@ def _redact_reference(reference: str) -> str:
 
 
 class PageLink(str):
-    """A link which ganger made.
-
-    The filter for tenants must distinguish it from a message that looks like one.
-    """
+    """A URL that ganger generated, marked so that redaction does not treat it as free text."""

@@ -38,7 +38,7 @@ IGNORED_IN_POD_SPEC = {
 
 
 class AdmissionView(OtherObjects, Protocol):
-    """The cluster as admission needs it, including earlier objects of the same batch."""
+    """Read access to the cluster for admission, including objects admitted earlier in the same batch."""
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The current resourceVersion of an object."""
@@ -70,10 +70,10 @@ class Admitted(msgspec.Struct, frozen=True, kw_only=True):
 def create(
     world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str | None, now: int, uid: str
 ) -> Admitted:
-    """Admit `manifest` as a new object. Raises a Refused if it is not valid.
+    """Default and validate `manifest` as a new object. Raises Refused if it is invalid.
 
-    It gets the creation time `now` (microseconds) and `uid`, unless the manifest has its own: then it was
-    observed in another cluster. `namespace` is that of the request; None: the default namespace.
+    `now` (microseconds) and `uid` become its creation time and uid, unless the manifest already has them, as
+    one observed in another cluster does. `namespace` is the request's namespace; None means the default.
     """
     kind = kind_of(manifest)
     return _admit_decoded_create(
@@ -107,7 +107,7 @@ def apply(
 
 
 def merge_controller_written_fields(manifest: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
-    """Add to `manifest` what controllers wrote into `stored`, so that `update` acts like `apply`."""
+    """Return the manifest plus the fields that controllers set on the stored object, as `apply` does."""
     kind = kind_of(manifest)
     made, rules = _decode_manifest(kind, manifest), RULES[kind.name]
     rules.keep_on_apply(made, rules.decode_stored_object(stored))
@@ -115,9 +115,9 @@ def merge_controller_written_fields(manifest: Mapping[str, Any], stored: Mapping
 
 
 def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespace: str | None) -> Admitted:
-    """Replace the observed status of an object by that of `manifest`.
+    """Admit an update of only an object's status. Raises the same errors as `update`.
 
-    For groups, ganger sets the status, and it remains. Raises the same errors as `update`.
+    The status of a group stays unchanged, since ganger computes it itself.
     """
     kind, decoded, key, stored = _find_update_target(world, manifest, namespace)
     rules = RULES[kind.name]
@@ -136,7 +136,7 @@ def update_status(world: AdmissionView, manifest: Mapping[str, Any], *, namespac
 def _find_update_target(
     world: AdmissionView, manifest: Mapping[str, Any], namespace: str | None
 ) -> tuple[Kind, Object, str, Mapping[str, Any]]:
-    """Kind and key of the object that `manifest` replaces, the decoded manifest, and the stored object.
+    """Look up the object to be updated; return its kind, its key, the decoded manifest and the stored one.
 
     Raises NotFound if the object does not exist, and a Refused if the manifest cannot be read.
     """
@@ -251,7 +251,7 @@ def _decode_manifest(kind: Kind, manifest: Mapping[str, Any]) -> Any:
 
 
 def _default_namespace_and_get_key(kind: Kind, metadata: ObjectMeta, namespace: str | None) -> str:
-    """Set the namespace of the object, and return its key. Raises BadRequest if two are given."""
+    """Default the namespace and return the object's key. Raises BadRequest on a namespace mismatch."""
     if kind.namespaced:
         metadata.namespace = metadata.namespace or namespace or DEFAULT_NAMESPACE
         if namespace is not None and metadata.namespace != namespace:
@@ -263,10 +263,10 @@ def _default_namespace_and_get_key(kind: Kind, metadata: ObjectMeta, namespace: 
 
 
 def _normalize_deletion_fields(decoded: Object, old: ObjectMeta | None) -> None:
-    """Preserve a deletion that was observed in another cluster, if something there will complete it.
+    """Clear a manifest's deletionTimestamp and grace period, as Kubernetes does, with two exceptions.
 
-    That is so for a Pod on a node, and for an object with finalizers. Otherwise the deletion fields of a
-    manifest are ignored, as in Kubernetes.
+    They stay if the stored object is already being deleted, or if the object is a Pod with a node or
+    finalizers: another cluster will complete that deletion. A Pod's missing grace period is then filled in.
     """
     new = decoded.meta
     before = None if old is None else old.deletion_timestamp
@@ -283,7 +283,7 @@ def _normalize_deletion_fields(decoded: Object, old: ObjectMeta | None) -> None:
 def _check_uid_and_version(
     world: AdmissionView, kind: Kind, key: str, new: ObjectMeta, old: ObjectMeta
 ) -> None:
-    """Raises Conflict if the manifest is for another object, or for an old version of it."""
+    """Raise Conflict if the manifest's uid or resourceVersion differs from the stored object's."""
     name = new.name or ""
     if new.uid and new.uid != old.uid:
         why = f"Precondition failed: UID in precondition: {new.uid}, UID in object meta: {old.uid}"
@@ -314,7 +314,7 @@ def _carry_over_metadata(kind: Kind, new: ObjectMeta, old: ObjectMeta, *, keep_p
 
 
 def _merge_status(decoded: Any, old: Any, *, observed: bool) -> None:
-    """Merge the stored status into the new one, whose fields win only if the kind's is `observed`."""
+    """Merge the stored status into an update. New values win only for kinds whose status is observed."""
     if not hasattr(old, "status"):
         return
     if decoded.status is None or not observed:

@@ -113,7 +113,7 @@ def _node_affinity_faults(path: str, affinity: NodeAffinity) -> list[FieldError]
 
 
 def _node_term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> list[FieldError]:
-    """The errors in a term at `path`. Only in a required term, values must be valid label values."""
+    """Validate a node selector term. Label values are checked only in required terms."""
     errors: list[FieldError] = []
     for index, requirement in enumerate(term.match_expressions or ()):
         at = f"{path}.matchExpressions[{index}]"

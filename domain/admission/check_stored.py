@@ -29,18 +29,17 @@ _decode_parts = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class StoredManifestChecker:
-    """Checks manifests one after the other. Equal parts are checked once.
+    """Validates the manifests of an imported log, skipping content that it has already checked.
 
-    It checks types and required fields, which reading depends on. Other rules may have changed since a
-    manifest was admitted.
+    It checks only types and required fields, which ganger needs to read a manifest. Other validation rules
+    may have changed since the manifest was admitted.
     """
 
     def __init__(self) -> None:
         self._checked: set[bytes] = set()
 
     def check(self, name: str, key: str, raw: msgspec.Raw) -> None:
-        """Raise BadRequest, with field and rule, if `raw` is not a manifest of the object `key` of kind
-        `name`."""
+        """Raise BadRequest unless `raw` is a well-formed manifest with the given kind name and key."""
         kind = _KINDS[name]
         parts = _decode_parts(raw)
         _check_metadata(kind, key, parts.pop("metadata", None))
@@ -113,7 +112,7 @@ def _check_depth_and_nulls(manifest: dict[str, Any]) -> None:
 
 
 def _reject_nulls(value: Any, path: str = "") -> None:
-    """Raise BadRequest for a field that is null, since admission removes these fields."""
+    """Raise BadRequest if any nested value is null: an admitted manifest never contains one."""
     if value is None:
         raise BadRequest(f"{path}: Invalid value: null: must not be null")
     if isinstance(value, dict):

@@ -28,10 +28,10 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 
 
 class Removal(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a deletion.
+    """The result of a delete request.
 
-    `object` None: it is deleted. Else it stays as `object`, is being deleted, and has `grace` seconds.
-    `changed` False: it was already being deleted, and nothing has changed.
+    `object` is None if the object is gone. Otherwise it is the terminating object, with a grace period of
+    `grace` seconds. `changed` is False if the object was already terminating and the request had no effect.
     """
 
     kind: Kind
@@ -56,7 +56,7 @@ def delete(world: AdmissionView, kind: Kind, key: str, *, now: int, grace: int |
     metadata = stored["metadata"]
     if metadata.get("deletionTimestamp") is not None:
         return _handle_repeated_delete(world, kind, key, stored, seconds)
-    left = _without_unneeded_protection(world, kind, key, metadata.get("finalizers") or [])
+    left = _remaining_finalizers(world, kind, key, metadata.get("finalizers") or [])
     if seconds == 0 and not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
@@ -68,15 +68,15 @@ def delete(world: AdmissionView, kind: Kind, key: str, *, now: int, grace: int |
 
 
 def finish_group_deletion(world: AdmissionView, kind: Kind, key: str) -> Removal | None:
-    """Delete a group, if nothing protects it any more, after one of its Pods ended or a child was deleted.
+    """Continue the deletion of a terminating group, after one of its Pods ended or a child was deleted.
 
-    None if nothing changes: it is not being deleted, or is still protected.
+    Returns None if nothing changes: the group is not terminating, or its deletion is still blocked.
     """
     stored = world.get(kind.name, key)
     if stored is None or stored["metadata"].get("deletionTimestamp") is None:
         return None
     finalizers = stored["metadata"].get("finalizers") or []
-    left = _without_unneeded_protection(world, kind, key, finalizers)
+    left = _remaining_finalizers(world, kind, key, finalizers)
     if not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     if left == finalizers:
@@ -96,7 +96,7 @@ def _handle_repeated_delete(
     metadata = stored["metadata"]
     before = metadata.get("deletionGracePeriodSeconds") or 0
     finalizers = metadata.get("finalizers") or []
-    left = _without_unneeded_protection(world, kind, key, finalizers)
+    left = _remaining_finalizers(world, kind, key, finalizers)
     if seconds == 0 and not left and not _is_composite_with_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
@@ -109,7 +109,7 @@ def _handle_repeated_delete(
 
 
 def _grace_seconds(kind: Kind, stored: Mapping[str, Any], requested: int | None) -> int:
-    """The grace period in seconds: only a Pod that a kubelet must stop has one."""
+    """Return the deletion grace period in seconds; 0 for anything but an unfinished Pod on a node."""
     spec = stored.get("spec") or {}
     ended = (stored.get("status") or {}).get("phase") in TERMINAL_PHASES
     if kind is not POD or not spec.get("nodeName") or ended:
@@ -120,10 +120,8 @@ def _grace_seconds(kind: Kind, stored: Mapping[str, Any], requested: int | None)
     return seconds if seconds >= 0 else 1
 
 
-def _without_unneeded_protection(
-    world: AdmissionView, kind: Kind, key: str, finalizers: list[str]
-) -> list[str]:
-    """Return `finalizers` without the protection of a PodGroup that has no active Pods."""
+def _remaining_finalizers(world: AdmissionView, kind: Kind, key: str, finalizers: list[str]) -> list[str]:
+    """Return the finalizers, minus the PodGroup protection finalizer if the group has no active Pods."""
     if kind is not POD_GROUP or PROTECTION_FINALIZER not in finalizers or world.has_active_pods(key):
         return finalizers
     return [finalizer for finalizer in finalizers if finalizer != PROTECTION_FINALIZER]
@@ -134,7 +132,7 @@ def _is_composite_with_children(world: AdmissionView, kind: Kind, key: str) -> b
 
 
 def _with_finalizers(stored: Mapping[str, Any], finalizers: list[str]) -> dict[str, Any]:
-    """A copy of a stored object with these finalizers. Its metadata can be changed."""
+    """Return a copy of the object with these finalizers. Only the copy's metadata is safe to mutate."""
     copied = {**stored, "metadata": dict(stored["metadata"])}
     if finalizers:
         copied["metadata"]["finalizers"] = finalizers

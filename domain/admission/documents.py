@@ -68,7 +68,7 @@ _FRACTION = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+
 
 
 def _check_json_limits(content: bytes, source: str) -> None:
-    """Raise BadRequest if a large JSON text is beyond a limit. A small one is cheap to parse first."""
+    """Raise BadRequest if JSON has too many values or is nested too deep. Skips small texts."""
     if len(content) <= _CHUNK_BYTES:
         return
     values = depth = 0
@@ -97,9 +97,10 @@ def _json_brackets_and_commas(content: bytes) -> Iterator[bytes]:
 
 
 def _check_yaml_limits(content: bytes, source: str, most: int, parser: Any) -> None:
-    """Raise BadRequest if a YAML text is malformed, or beyond a limit; `most` is that for its values.
+    """Raise BadRequest if YAML is malformed or exceeds a limit on values, nesting or aliases.
 
-    `parser` is a loader class of PyYAML. A small text without aliases is cheap to parse first.
+    `most` is the maximum number of values, and `parser` a PyYAML loader class. Small texts without aliases
+    are skipped, since they are cheap to parse.
     """
     is_small = len(content) <= min(_SMALL_YAML, most // 3)
     if is_small and b"&" not in content and sum(map(content.count, b"[{-?")) <= _ALWAYS_ALLOWED:
@@ -114,7 +115,7 @@ def _check_yaml_limits(content: bytes, source: str, most: int, parser: Any) -> N
 
 
 class _YamlLimitChecker:
-    """Checks the size of a YAML text: `most` values, of which `most_unfolded` come from aliases."""
+    """Enforces limits on a YAML text's number of values, nesting depth and alias expansion."""
 
     def __init__(self, most: int, most_unfolded: int) -> None:
         self._most = most
@@ -122,7 +123,7 @@ class _YamlLimitChecker:
         self.documents = 0
 
     def check_limits(self, parser: Any) -> None:
-        """Raise MarkedYAMLError beyond a limit. The loop runs millions of times, so it makes few calls."""
+        """Scan the YAML events; raise MarkedYAMLError if a limit is exceeded. Inlined for speed."""
         values = characters = aliased = repeated = 0
         sizes: dict[str, tuple[int, int]] = {}  # the values and characters of each anchor
         opened: list[tuple[str | None, int, int]] = []  # anchor, and both counts at its beginning
@@ -162,7 +163,7 @@ def _yaml_error_at_event(problem: str, event: Any) -> yaml.MarkedYAMLError:
 
 
 def _yaml_error_with_hint(content: bytes, source: str, index: int, error: yaml.MarkedYAMLError) -> BadRequest:
-    """The error for a fault in `content`, with a hint if its line has what editors and web pages add."""
+    """Convert a YAML error to BadRequest, with a hint about nearby tabs, code fences or no-break spaces."""
     mark, problem = error.problem_mark or error.context_mark, error.problem or str(error)
     if mark is not None and isinstance(error, yaml.scanner.ScannerError):
         lines = re.finditer(rb"[^\n]*\n?", content)
@@ -172,13 +173,13 @@ def _yaml_error_with_hint(content: bytes, source: str, index: int, error: yaml.M
 
 
 def malformed_yaml_error(source: str, index: int, mark: Any, problem: str) -> BadRequest:
-    """The error for a `problem` at a `mark` of PyYAML, in the `index`-th document of `source`."""
+    """Return a BadRequest for a YAML problem, with its source, document number, line and column."""
     where = f", line {mark.line + 1}, column {mark.column + 1}" if mark is not None else ""
     return BadRequest(f"{source}, document {index}{where}: {problem}")
 
 
 class Document(msgspec.Struct, frozen=True, kw_only=True):
-    """One parsed manifest and its location: the `index`-th document (from 1) of `source`, at `line`."""
+    """A parsed manifest and its location: source name, document number (from 1) and line."""
 
     value: dict[str, Any]
     source: str
@@ -216,11 +217,11 @@ _add_yaml_tag_resolver("merge", r"^<<$", "<")
 def read_documents(
     text: str | bytes, source: str, *, most_of_yaml: int = MAX_YAML_VALUES, letters_are_text: bool = False
 ) -> list[Document]:
-    """The objects in `text` in order, also those in lists of objects. YAML may have `most_of_yaml` values.
+    """Parse YAML or JSON into manifests, in order, expanding lists such as PodList into their items.
 
-    With `letters_are_text`, `y` and `n` are no booleans: that is for formats which kubectl does not read.
-    Raises BadRequest with `source`, document, line and column if the text is malformed, has a duplicate key,
-    or contains something that is not an object.
+    `most_of_yaml` limits the number of YAML values. `letters_are_text` reads `y` and `n` as strings, not
+    booleans, for formats that kubectl does not read. Raises BadRequest, with the location, for malformed
+    text, a duplicate key, or a document that is not an object.
     """
     content = _to_utf8_bytes(text)
     if _JSON_OBJECT.match(content):
@@ -238,7 +239,7 @@ def read_documents(
 
 
 def parse_json_value(text: str | bytes, source: str) -> Any:
-    """The JSON value in `text`, with numbers as in manifests. Raises BadRequest."""
+    """Parse any JSON value, reading fractions as Decimals. Raises BadRequest."""
     try:
         return _read_json(_to_utf8_bytes(text), source)
     except _NotJson as error:
@@ -279,7 +280,7 @@ def _expand_list_objects(value: Any, source: str, index: int, line: int) -> Iter
 
 
 def _inherit_kind_from_list(listed: dict[str, Any], item: Any) -> Any:
-    """An item of a typed list such as `PodList`, with the kind of the list if it has none."""
+    """Fill in an item's missing kind and apiVersion from its list: an item of a PodList is a Pod."""
     kind = str(listed["kind"]).removesuffix(_LIST_SUFFIX)
     if not kind or not isinstance(item, dict):
         return item
@@ -287,7 +288,7 @@ def _inherit_kind_from_list(listed: dict[str, Any], item: Any) -> Any:
 
 
 def _read_json(content: bytes, source: str) -> Any:
-    """The JSON value in `content`. Raises _NotJson, and BadRequest for text that cannot be stored."""
+    """Parse JSON. Raises _NotJson if malformed, and BadRequest for invalid Unicode or exceeded limits."""
     _check_json_limits(content, source)
     text = _decode_utf8(content, source)
     try:
@@ -311,7 +312,7 @@ def _read_json(content: bytes, source: str) -> Any:
 
 
 def _strings_with_paths(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Every text in `value` with the path of its field. Field names come after those of their parents."""
+    """Yield (path, string) for each key and string value in JSON data, a key before its contents."""
     if isinstance(value, str):
         yield path, value
     elif isinstance(value, dict):
@@ -361,7 +362,7 @@ def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple
 
 
 class _YamlConverter:
-    """Converts the nodes of one document to plain values."""
+    """Converts the PyYAML nodes of one document to plain Python values."""
 
     def __init__(self, source: str, index: int, letters_are_text: bool) -> None:
         self._source = source

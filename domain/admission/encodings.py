@@ -27,18 +27,18 @@ _KEEP_INVALID: Final = "ganger-keep-invalid"
 
 
 def as_utf8(content: bytes) -> bytes:
-    """`content` in UTF-8 without a byte order mark, if it is UTF-8, UTF-16 or UTF-32; else unchanged.
+    """Convert UTF-8, UTF-16 or UTF-32 bytes to UTF-8 without a byte order mark; leave others unchanged.
 
-    What is invalid in its encoding becomes invalid UTF-8, so that the reader of the text can name the line.
+    Undecodable bytes become invalid UTF-8, so that the parser can later report their line.
     """
     convert = converter_to_utf8(content[:SNIFF_BYTES])
     return content if convert is None else convert(content, True)
 
 
 def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None:
-    """Return an incremental `as_utf8` for the text with this `beginning`; None if it needs none.
+    """Detect the encoding from a text's first bytes, and return a streaming converter to UTF-8.
 
-    The function takes the next piece, and whether that is the last one.
+    Returns None if no conversion is needed. The converter takes a chunk, and whether it is the last one.
     """
     for pattern, encoding in _ENCODINGS:
         if re.match(pattern, beginning):

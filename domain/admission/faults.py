@@ -28,7 +28,7 @@ def invalid(path: str, value: Any, detail: str) -> FieldError:
 
 
 def immutable(path: str) -> FieldError:
-    """The error for a change of an immutable field, without the value, as in declarative validation."""
+    """Return a "field is immutable" error that omits the value, as declarative validation does."""
     return invalid(path, None, MUST_BE_IMMUTABLE)
 
 

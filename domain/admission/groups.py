@@ -102,7 +102,7 @@ def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
 
 
 def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
-    """All errors in an update of the CompositePodGroup `old` to `group`: nothing may change."""
+    """Validate a CompositePodGroup update: its whole spec is immutable."""
     new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")

@@ -15,9 +15,10 @@ ValueTest = Callable[[str | None], bool]
 
 
 class SelectorRequirement(msgspec.Struct, frozen=True):
-    """One condition of a selector. `test` gets the value of the label or field `key`, or None.
+    """One condition of a label or field selector, such as `app=web`.
 
-    `only` is the only value that passes, None if there are more or it is unknown.
+    `test` is called with the value for `key`, or None if that is missing. `only` is set if exactly one value
+    is known to match.
     """
 
     key: str
@@ -42,7 +43,7 @@ def matches_labels(selector: LabelSelector, labels: Labels) -> bool:
 
 
 def make_in_set_predicate(values: frozenset[str], wanted: bool) -> ValueTest:
-    """Return the test for `=` and `in` (`wanted`), or for `!=` and `notin`, which a missing label passes."""
+    """Return a test that a label's value is in `values`; if `wanted` is False, that it is not or is unset."""
     return lambda value: (value in values) == wanted
 
 

@@ -50,13 +50,13 @@ _CACHE_SIZE = 4096
 
 @lru_cache(maxsize=_CACHE_SIZE)
 def subdomain_errors(value: str) -> tuple[str, ...]:
-    """Validate a DNS subdomain, as the names of most objects are."""
+    """Return the errors if `value` is not a DNS subdomain, the format of most object names."""
     return _length_and_regex_errors(value, _SUBDOMAIN, NOT_A_SUBDOMAIN, _MAX_SUBDOMAIN)
 
 
 @lru_cache(maxsize=_CACHE_SIZE)
 def dns_label_errors(value: str) -> tuple[str, ...]:
-    """Validate a DNS label, as the names of containers, templates and namespaces are."""
+    """Return the errors if `value` is not a DNS label, the format of container and namespace names."""
     return _length_and_regex_errors(value, _LABEL, NOT_A_LABEL, _MAX_LABEL)
 
 

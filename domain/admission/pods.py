@@ -197,7 +197,7 @@ def _containers_faults(spec: PodSpec) -> list[FieldError]:
 
 
 def _container_faults(path: str, container: Container, taken: set[str]) -> list[FieldError]:
-    """The errors in one container. `taken` has the names of earlier ones; its name is added."""
+    """Validate one container, and add its name to the set `taken`, which detects duplicate names."""
     errors: list[FieldError] = []
     name = container.name or ""
     if not name:
@@ -329,7 +329,7 @@ def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError
 
 
 def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> list[FieldError]:
-    """Check that tolerations are only added, or changed in their seconds."""
+    """Return errors if an update removes a toleration or changes more than its tolerationSeconds."""
     errors: list[FieldError] = []
     kept = [_toleration_key_without_seconds(toleration) for toleration in new]
     if any(_toleration_key_without_seconds(toleration) not in kept for toleration in old):
@@ -353,7 +353,7 @@ def _toleration_key_without_seconds(toleration: Toleration) -> tuple[str, str, s
 
 
 def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
-    """Check that the node selector of a gated Pod only gets more labels."""
+    """Return errors if an update removes or changes a nodeSelector entry of a gated Pod."""
     if not old.scheduling_gates or new.node_selector == old.node_selector:
         return []
     added = new.node_selector or {}
@@ -364,7 +364,7 @@ def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]
 
 
 def _immutable_spec_values(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
-    """The part of `spec` that no update of `old` may change, as plain data."""
+    """Return the Pod spec as a dict, without the fields that an update of the old Pod may change."""
     fixed = spec.dump(unknown=False)
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
         fixed.pop(name, None)

@@ -38,9 +38,10 @@ class PriorityFields(Protocol):
 
 
 def resolve_priority(kind: Kind, name: str, spec: PriorityFields, classes: Classes) -> None:
-    """Set class, priority and policy of a new object. Raises Forbidden if it has other values.
+    """Set a new object's priority and preemptionPolicy from its PriorityClass, or from the default class.
 
-    Unlike in Kubernetes 1.37, a group need not repeat the policy `Never` of its class.
+    Raises Forbidden if the class does not exist, or if the spec has conflicting values. Unlike in Kubernetes
+    1.37, a group may omit preemptionPolicy even if its class has `Never`.
     """
     if not spec.priority_class_name:
         spec.priority_class_name = default_priority_class_name(classes)
@@ -60,10 +61,10 @@ def resolve_priority(kind: Kind, name: str, spec: PriorityFields, classes: Class
 
 
 def preserve_priority(spec: PriorityFields, old: PriorityFields, classes: Classes) -> None:
-    """Copy the priority fields that admission has set from `old`, if an update leaves them out.
+    """Fill the priority fields that an update omits from the old spec.
 
-    Leaving out a class that the user has set is a change, unless it is the global default or no longer
-    exists.
+    An omitted priorityClassName is restored only if that class is the global default or no longer exists.
+    Otherwise omitting it counts as a change.
     """
     before = old.priority_class_name
     spec.priority_class_name = spec.priority_class_name or None
@@ -78,7 +79,7 @@ def preserve_priority(spec: PriorityFields, old: PriorityFields, classes: Classe
 
 
 def default_priority_class_name(classes: Classes) -> str | None:
-    """The global default class, None if there is none. Of several, the one with the lowest priority."""
+    """Return the name of the globalDefault PriorityClass (the lowest, if several), or None."""
     defaults = [(facts.value, name) for name, facts in classes.items() if facts.global_default]
     return min(defaults)[1] if defaults else None
 

@@ -50,7 +50,7 @@ def class_faults(priority_class: PriorityClass) -> list[FieldError]:
 
 
 def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> list[FieldError]:
-    """All errors in an update: value and policy may not change."""
+    """Validate a PriorityClass update: `value` and `preemptionPolicy` are immutable."""
     found = meta.meta_update_faults(priority_class.meta, old.meta)
     if priority_class.value != old.value:
         found.append(faults.forbidden("value", "may not be changed in an update."))
@@ -61,7 +61,7 @@ def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> li
 
 
 def _describe_system_class_mismatch(name: str, priority_class: PriorityClass) -> str | None:
-    """The difference to the system class with this name, None if there is none."""
+    """Return an error message unless the class matches the built-in `system-` class of the same name."""
     system_class = SYSTEM_CLASSES.get(name)
     if system_class is None:
         return f"{name} is not a known system priority class"

@@ -44,7 +44,7 @@ _STANDARD_RESOURCES = frozenset(
 def requirements_faults(
     path: str, required: ResourceRequirements, also_limits: Collection[str] = ()
 ) -> list[FieldError]:
-    """The errors in a container's limits and requests at `path`, both in the order of names."""
+    """Validate a container's resource limits, then its requests, each sorted by resource name."""
     limits, requests = required.limits or {}, required.requests or {}
     errors: list[FieldError] = []
     for name in sorted(limits):

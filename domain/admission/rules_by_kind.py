@@ -47,12 +47,11 @@ def _no_defaults(made: Object) -> None:
 
 
 class KindRules(msgspec.Struct, Generic[M], frozen=True):
-    """The admission hooks of one kind.
+    """The functions that default, admit and validate the objects of one kind.
 
-    `admit` is admission on creation. `keep` lets an update preserve the fields that admission has set.
-    `admit_among` is admission on creation that reads other objects. `keep_on_apply` preserves what
-    controllers wrote when a file is applied again; a patch can still remove that. `observed`: manifests may
-    set the status, which is observed in a cluster.
+    On creation, `admit` runs with the PriorityClasses, and `admit_among` with access to other objects. On
+    update, `keep` restores the fields that admission had set. On apply, but not on patch, `keep_on_apply`
+    restores the fields that controllers wrote. `observed` is True if a manifest may set the status.
     """
 
     model: type[M]
@@ -113,7 +112,7 @@ def _build_rules(
     change: Callable[[M, M], Faults] = lambda made, old: (),
     **more: Any,
 ) -> dict[str, KindRules[M]]:
-    """Return one entry of `RULES`. `content` validates each write, and `change` also each update."""
+    """Return {kind name: KindRules} from a validator for all writes and an extra one for updates."""
     rules = KindRules(
         model=model,
         faults=lambda made: [*meta_faults(kind, made.meta), *content(made)],

@@ -84,7 +84,7 @@ def _walk_composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, 
 
 
 def _cross_list_duplicate_faults(spec: WorkloadSpec) -> list[FieldError]:
-    """Return errors for template names that another list has too. Each list is checked elsewhere."""
+    """Return errors for template names that occur in more than one list of the Workload's tree."""
     taken = {template.name for template in spec.pod_group_templates or ()}
     return _nested_duplicate_name_faults("spec", spec, taken)
 
@@ -92,11 +92,11 @@ def _cross_list_duplicate_faults(spec: WorkloadSpec) -> list[FieldError]:
 def _nested_duplicate_name_faults(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
     errors: list[FieldError] = []
     if isinstance(parent, CompositePodGroupTemplate):
-        errors += _check_and_record_names(
+        errors += _reused_template_name_faults(
             f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken
         )
     composites = parent.composite_pod_group_templates or ()
-    errors += _check_and_record_names(f"{path}.compositePodGroupTemplates", composites, taken)
+    errors += _reused_template_name_faults(f"{path}.compositePodGroupTemplates", composites, taken)
     for index, template in enumerate(composites):
         errors += _nested_duplicate_name_faults(
             f"{path}.compositePodGroupTemplates[{index}]", template, taken
@@ -104,10 +104,10 @@ def _nested_duplicate_name_faults(path: str, parent: Parent, taken: set[str | No
     return errors
 
 
-def _check_and_record_names(
+def _reused_template_name_faults(
     path: str, templates: Sequence[Template], taken: set[str | None]
 ) -> list[FieldError]:
-    """Return errors for the names that are in `taken`, and then add all names of the list to it."""
+    """Return an error for each template name seen before, then add these names to the set `taken`."""
     found = [
         faults.duplicate(f"{path}[{index}].name", template.name)
         for index, template in enumerate(templates)
@@ -135,7 +135,7 @@ def _composite_tree_depth(template: CompositePodGroupTemplate) -> int:
 
 
 def _mixed_priority_faults(spec: WorkloadSpec) -> list[FieldError]:
-    """Check that all templates have one priority and class. Kubernetes has two messages for this."""
+    """Return an error unless all templates have the same priority and priorityClassName."""
     flat = {_priority_class_and_value(template) for template in spec.pod_group_templates or ()}
     if len(flat) > 1:
         return [faults.invalid("spec", None, "detected multiple priority configurations")]

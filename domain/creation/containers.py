@@ -19,7 +19,7 @@ def containers_of(spec: Json) -> Iterator[Any]:
 
 
 def declared_requests_or_limits(owner: Json, side: Side) -> Json:
-    """The requests or limits of a container, or those of a Pod itself, as quantities."""
+    """Return `resources.requests` or `resources.limits` of a container or Pod spec, unparsed."""
     return (owner.get("resources") or {}).get(side) or {}
 
 

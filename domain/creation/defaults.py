@@ -41,7 +41,7 @@ def with_pod_defaults(spec: Json, limit_ranges: Iterable[Json], runtime_class: J
 
 
 def limit_range_items(limit_range: Json, kind: str) -> Iterator[tuple[int, Json]]:
-    """The items of a LimitRange for a `Container` or a `Pod`, with their indexes."""
+    """Yield (index, item) for the entries of a LimitRange with the given type, `Container` or `Pod`."""
     items = (limit_range.get("spec") or {}).get("limits") or ()
     return ((index, item) for index, item in enumerate(items) if item.get("type") == kind)
 

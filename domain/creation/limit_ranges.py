@@ -18,10 +18,11 @@ from ganger.domain.kube.resources import parse_amounts
 
 
 class BrokenBound(NamedTuple):
-    """A violation of a LimitRange's `item` (an index) by `container`; by the whole Pod if that is None.
+    """A LimitRange constraint that a container violates, or the whole Pod if `container` is None.
 
-    `rule` is `min`, `max` or `maxLimitRequestRatio`, and `bound` its quantity. `side` is the value at fault.
-    `amount` is that value in base units, or the ratio in thousandths; None if it is not set.
+    `item` is the index in the LimitRange, `rule` is `min`, `max` or `maxLimitRequestRatio`, and `bound` is
+    the rule's quantity. `side` is "requests" or "limits". `amount` is the offending value in base units, or
+    the ratio in thousandths; None if the value is unset.
     """
 
     item: int
@@ -34,7 +35,7 @@ class BrokenBound(NamedTuple):
 
 
 def broken_bounds(spec: Json, limit_range: Json) -> Iterator[BrokenBound]:
-    """Yield the bounds that a defaulted `spec` violates, also in init containers. Ignores overhead."""
+    """Yield the LimitRange violations of a defaulted Pod spec, with init containers, without overhead."""
     for index, item in limit_range_items(limit_range, "Container"):
         for each in containers_of(spec):
             amounts = {side: parse_amounts(declared_requests_or_limits(each, side)) for side in SIDES}

@@ -32,7 +32,7 @@ _VOLUME_FIELDS: Final = frozenset(
 
 
 def pod_security_violations(spec: Json, level: str) -> list[str]:
-    """List the fields of a Pod that `level` forbids. An unknown level counts as restricted."""
+    """List a Pod's violations of a Pod Security level. An unknown level is treated as `restricted`."""
     if level == "privileged":
         return []
     return list(

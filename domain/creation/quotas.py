@@ -30,7 +30,7 @@ _COMPUTE: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 
 class QuotaDemand(NamedTuple):
-    """The quota that `number` equal Pods need. `each` has one Pod's amounts, by the name of the quota."""
+    """The quota needs of identical Pods: their count, and one Pod's usage of each ResourceQuota."""
 
     number: int
     each: Mapping[str, Mapping[str, int]]
@@ -89,9 +89,9 @@ def containers_missing_resources(spec: Json, quota: Json) -> dict[str, list[str]
 def count_pods_within_quota(
     demands: Iterable[QuotaDemand], free: Mapping[str, Mapping[str, int]]
 ) -> list[int]:
-    """Count the Pods of each demand that are created, in order. `free` is what each quota has left.
+    """Return how many Pods the ResourceQuotas admit from each set of identical Pods, in order.
 
-    A Pod which takes nothing of a resource passes also where that is overdrawn.
+    `free` has each quota's remaining amounts. An exceeded resource blocks only the Pods that request it.
     """
     left = {quota: dict(amounts) for quota, amounts in free.items()}
     passed = []
@@ -105,7 +105,7 @@ def count_pods_within_quota(
 
 
 def total_quota_demand(demands: Sequence[QuotaDemand], quota: str) -> Counter[str]:
-    """Sum the amounts that all `demands` need of one quota."""
+    """Return, by resource, how much all the given Pods together would use of the named ResourceQuota."""
     needed: Counter[str] = Counter()
     for number, each in demands:
         needed.update({name: number * amount for name, amount in each.get(quota, {}).items()})

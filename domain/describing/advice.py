@@ -21,17 +21,17 @@ from ganger.domain.state.state import State
 def advice_on_entity(state: State, entity: Entity, now: int) -> ev.Advised | None:
     """Return what ganger would decide for a Pod or gang that another scheduler leaves pending.
 
-    None if it lacks nothing and still is not tried: it has scheduling gates, or it is being deleted.
+    Returns None if all members exist but it cannot be tried, because of scheduling gates or a deletion.
     """
     if entity.gate is not None:
         missing = _describe_missing_members(state, entity)
-        advice = _new_agreeing_advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
+        advice = _build_default_advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
         return replace(advice, message=missing) if missing else None
     decision = decide_for(state, entity, now)
     attempt = decision.attempt
     outcome = ev.WOULD_START if attempt.outcome == "scheduled" else attempt.outcome
     return replace(
-        _new_agreeing_advice(state, entity.name, entity.uid, outcome, now),
+        _build_default_advice(state, entity.name, entity.uid, outcome, now),
         agreement=ev.DIFFERS if decision.binds_all_tried_pods else ev.AGREES,
         fault=attempt.fault,
         groups=attempt.groups,
@@ -44,9 +44,10 @@ def advice_on_entity(state: State, entity: Entity, now: int) -> ev.Advised | Non
 
 
 def advice_if_binding_is_unfit(state: State, pod: Pod, node: str, now: int) -> ev.Advised | None:
-    """Return advice if ganger's filters refuse `node` for `pod`; None if not, or for an unknown node.
+    """Return a disagreement if another scheduler bound a Pod to a node that ganger's filters reject.
 
-    Nominated Pods reserve nothing here: the other scheduler may have dropped their nominations.
+    Returns None if the Pod fits or the node is unknown. Nominated Pods are ignored, since the other scheduler
+    may have dropped their nominations.
     """
     if node not in state.nodes or _fits_by_quick_check(state, pod, node):
         return None
@@ -60,7 +61,7 @@ def advice_if_binding_is_unfit(state: State, pod: Pod, node: str, now: int) -> e
         text for verdict in evaluation.verdicts for text, nodes in verdict.reasons.items() if nodes[row]
     )
     return replace(
-        _new_agreeing_advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
+        _build_default_advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
         agreement=ev.DIFFERS,
         binding=ev.PodAndNode(node=node, pod=pod.key),
         message=evaluation.prefilter or ", ".join(sorted(reasons)),
@@ -68,7 +69,7 @@ def advice_if_binding_is_unfit(state: State, pod: Pod, node: str, now: int) -> e
 
 
 def _fits_by_quick_check(state: State, pod: Pod, node: str) -> bool:
-    """Whether `pod` fits by a look at `node` alone. That spares most bindings the columns of all nodes."""
+    """Return True if a cheap check of this one node proves that the Pod fits; False if unsure."""
     shape, pods = pod.spec.shape, (pod,)
     reads_more = shape.host_ports or inter_pod_rules_apply(state, pods) or state.has_claims(pods)
     if reads_more or state.config.added_plugins:
@@ -81,9 +82,9 @@ def _fits_by_quick_check(state: State, pod: Pod, node: str) -> bool:
 
 
 def recompute_advice(state: State, advice: ev.Advised) -> ev.Advised | None:
-    """Compute `advice` again on `state`; None if its Pod or entity is gone, or needs no advice.
+    """Recompute a recorded advice on the given State; None if its Pod or gang is gone or needs no advice.
 
-    What does not follow from a State is taken from `advice`: the version, `listed`, and what is not judged.
+    The fields `scheduler`, `listed` and `not_judged` cannot be derived from a State, and are copied.
     """
     if advice.binding is None:
         entity = state.queue.entities.get(advice.entity)
@@ -101,11 +102,11 @@ def recompute_advice(state: State, advice: ev.Advised) -> ev.Advised | None:
 
 
 def with_unmodelled_rules(advice: ev.Advised, not_judged: tuple[str, ...]) -> ev.Advised:
-    """Add the rules that ganger does not model. If there are any, `advice` neither agrees nor differs."""
+    """Mark the advice as not judged if the Pod is subject to rules that ganger does not model."""
     return replace(advice, agreement=ev.NOT_JUDGED, not_judged=not_judged) if not_judged else advice
 
 
-def _new_agreeing_advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
+def _build_default_advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
     return ev.Advised(
         agreement=ev.AGREES,
         at=now,
@@ -118,7 +119,7 @@ def _new_agreeing_advice(state: State, entity: str, uid: str, outcome: str, now:
 
 
 def _describe_missing_members(state: State, entity: Entity) -> str:
-    """The members or groups that `entity` lacks; empty if there are none."""
+    """Describe the Pods or groups that a gang still lacks; return "" if it lacks none."""
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         return entity.gate.text
     root = None if entity.is_pod else state.group_of(entity.name)

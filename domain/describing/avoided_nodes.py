@@ -24,10 +24,9 @@ IS_AVOIDED = "is avoided, because it has refused Pods"
 def avoided_nodes(
     state: State, entity: Entity, pods: Iterable[Pod], now: int
 ) -> dict[str, NodeRefusal | DeviceErrors]:
-    """Map each suitable node that is skipped for `pods` at `now` to the rejections that cause that.
+    """Return the otherwise suitable nodes that a job avoids after Pod rejections, with the cause for each.
 
-    A node that is closed after device errors still takes Pods that
-    request no devices.
+    A node with device errors is included only if one of the Pods requests devices.
     """
     setbacks = state.gpu.setbacks
     if not setbacks.has_refusing_nodes:
@@ -50,7 +49,7 @@ def _empty_node_fits_any_pod(state: State, node: str, pods: Sequence[Pod]) -> bo
 
 
 def exclude_avoided_nodes(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> None:
-    """Count the `avoided` nodes as full, as an attempt does."""
+    """Mark avoided nodes as full in `usage`; after device errors, only their devices."""
     exclude_nodes(usage, (node for node, record in avoided.items() if isinstance(record, NodeRefusal)))
     exclude_node_devices(
         usage, (node for node, record in avoided.items() if isinstance(record, DeviceErrors))

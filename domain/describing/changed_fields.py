@@ -14,7 +14,7 @@ _IGNORED_FIELDS: Final = frozenset({"generation", "managedFields", "resourceVers
 
 
 def describe_changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
-    """The fields that differ between two manifests: `spec.schedulingGates removed`."""
+    """Yield a text such as `spec.schedulingGates removed` for each changed metadata or spec field."""
     old, new = (msgspec.json.decode(manifest, type=dict[str, Any]) for manifest in (before, after))
     for part in _PARTS:
         had, has = old.get(part) or {}, new.get(part) or {}
@@ -25,7 +25,7 @@ def describe_changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator
 
 
 def claim_binding_status_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:
-    """Return the binding status of a volume or claim, by display name; empty for other kinds."""
+    """Return display fields (phase, volume, devices, ...) of a PV, PVC or ResourceClaim; else {}."""
     match kind:
         case "PersistentVolume":
             volume = parse_persistent_volume("", msgspec.json.decode(body))

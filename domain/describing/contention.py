@@ -13,10 +13,10 @@ from ganger.domain.state.state import State
 
 
 class Contention(NamedTuple):
-    """The resource and nodes that `entity` competes for. It waits `since` a time in microseconds.
+    """The scarce resource that a waiting Pod or gang competes for, and the nodes where it does.
 
-    `resource` is the one that limits how many of its Pods fit, and `nodes` are those that could have one of
-    its Pods if nothing else were there.
+    `resource` is the one that most limits how many of its Pods fit. `nodes` could each run one of its Pods if
+    they were empty. `since` is the start of its wait, in microseconds.
     """
 
     entity: str
@@ -26,10 +26,11 @@ class Contention(NamedTuple):
 
 
 class Occupants(NamedTuple):
-    """The Pods of a gang, or a single Pod, on nodes that another entity could use; `subject` is its name.
+    """A gang or single Pod that occupies nodes which a waiting job could use.
 
-    `manifest` is the position of the manifest of one of the Pods. `amount` is what they use of the resource
-    in question, in base units. `created` and `started` are those of the first Pod, in microseconds.
+    `subject` is its name, and `manifest` the log position of one Pod's manifest. `amount` is its use of the
+    contested resource, in base units. `created` and `started` are the earliest among its Pods, in
+    microseconds.
     """
 
     subject: str
@@ -43,11 +44,11 @@ class Occupants(NamedTuple):
 
 
 def wait_start_time(state: State, record: Pod | Group) -> int | None:
-    """Return when a Pod or a group began to wait, in microseconds; None if nothing of it waits.
+    """Return when a Pod or group began to wait, in microseconds; None if it is not waiting.
 
-    That is when the user created it, whatever gated or refused it since: scheduling gates, missing
-    members and attempts do not change it, and neither do Pods that are created again. Members wait as long as
-    their whole gang does. A gang that has run before waits since the first Pod that now waits was created.
+    The wait starts at creation. Scheduling gates, missing members, failed attempts and recreated Pods do not
+    reset it. A member has the start time of its whole gang. For a gang that has run before, the wait starts
+    at the creation of its oldest pending Pod.
     """
     if isinstance(record, Pod):
         entity = state.entity_of(record)
@@ -78,7 +79,7 @@ def _group_has_ever_run(state: State, group: Group) -> bool:
 
 
 def _has_pods(state: State, group: Group) -> bool:
-    """Whether there are Pods of `group`, also such as have ended."""
+    """Return whether the group has any Pods, including finished ones."""
     leaves = set(state.leaf_group_keys(group.kind, group.key))
     return any(pod.group in leaves for pod in state.pods.values())
 
@@ -86,9 +87,10 @@ def _has_pods(state: State, group: Group) -> bool:
 def find_contested_resource(
     state: State, entity: Entity, *, also_if_untried: bool = False
 ) -> Contention | None:
-    """Return the resource and nodes that `entity` competes for; None if capacity is not its obstacle.
+    """Return the scarcest resource that a waiting Pod or gang requests, and the nodes that it could use.
 
-    It is also None if `entity` requests nothing.
+    Returns None if it is gated or requests nothing. Also None if ganger schedules it and has not rejected it
+    yet, unless `also_if_untried` is set.
     """
     if entity.gate is not None or not (entity.rejected or state.is_observe_only or also_if_untried):
         return None
@@ -105,7 +107,7 @@ def find_contested_resource(
             largest[resource] = max(largest.get(resource, 0), int(amount))
 
     def scarcity_key(resource: str) -> tuple[int, bool, str]:
-        """Rank `resource` by how many Pods find enough of it; on a tie, devices come first."""
+        """Return a sort key: how many Pods the free amount suffices for, with devices first on a tie."""
         asked = largest[resource]
         free = (
             int(node.allocatable.get(resource, 0)) - used[name].get(resource, 0)
@@ -121,7 +123,7 @@ def find_contested_resource(
 
 
 def _nodes_that_satisfy_claims(state: State, entity: Entity) -> Iterable[str]:
-    """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
+    """Return the nodes that can provide the first unschedulable Pod's volumes and devices; by default all."""
     if not state.has_claims(list(state.pending_pods_of(entity))):
         return state.nodes.names()
     from ganger.domain.describing.tried_pods import first_unfit_pod  # `queue` starts without the cycle
@@ -135,15 +137,16 @@ def _nodes_that_satisfy_claims(state: State, entity: Entity) -> Iterable[str]:
 
 
 def users_of_contested_resource(state: State, contention: Contention) -> list[Occupants]:
-    """Return the gangs and Pods that use the resource that the entity lacks, the largest first."""
+    """Return the gangs and Pods that use the resource which a waiting job lacks, the largest user first."""
     found = _occupants_by_gang(state, contention, lambda pod: not pod.terminal)
     return sorted(found, key=lambda each: (-each.amount, each.started, each.subject))
 
 
 def younger_jobs_started_first(state: State, contention: Contention) -> list[Occupants]:
-    """Return the gangs and Pods that were created after the entity but started first, latest first.
+    """Return the gangs and Pods that overtook a waiting job: created later, but already started.
 
-    They took some of what it lacks. Pods that have ended count too, as long as they exist.
+    Only users of the contested resource count, including finished Pods that still exist. The most recently
+    started comes first.
     """
     found = _occupants_by_gang(state, contention, lambda pod: pod.created_us > contention.since)
     return sorted(found, key=lambda each: (-each.started, each.subject))
@@ -152,7 +155,7 @@ def younger_jobs_started_first(state: State, contention: Contention) -> list[Occ
 def _occupants_by_gang(
     state: State, contention: Contention, counts: Callable[[Pod], bool]
 ) -> Iterator[Occupants]:
-    """Sum by gang the use of the contested resource by the Pods for which `counts` returns True."""
+    """Yield each gang's or single Pod's use of the contested resource. `counts` filters the Pods."""
     amounts: dict[PodShape, int] = {}
     gangs: dict[str, list[Pod]] = {}
     only = {node: frozenset([node]) for node in contention.nodes}
@@ -191,9 +194,10 @@ def _occupants_by_gang(
 
 
 def pod_start_time(pod: Pod) -> int:
-    """Return when `pod` got its node, in microseconds.
+    """Return when a Pod got its node, in microseconds.
 
-    A Pod that was first seen on its node got it before that: then its start time is more exact.
+    This is the earlier of its start time and the time of its PodScheduled condition, since a Pod may have
+    been bound before ganger first saw it.
     """
     since = pod.started_us
     if pod.condition is not None and (since is None or pod.condition.since < since):

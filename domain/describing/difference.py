@@ -83,7 +83,7 @@ class StateDifference(DifferencePart, frozen=True, kw_only=True):
 
 
 def diff_states(before: State, after: State, *, then: int, now: int) -> StateDifference:
-    """The differences between `before` at time `then` and `after` at time `now` (microseconds)."""
+    """Compare two States and return their differences. `then` and `now` are their times in microseconds."""
     return StateDifference(
         since=LogMoment(position=before.position, time=rfc3339_micro(then)),
         until=LogMoment(position=after.position, time=rfc3339_micro(now)),
@@ -101,7 +101,7 @@ def _configuration_changes(before: State, after: State) -> tuple[FieldChange, ..
 
 
 def _flatten_to_path_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
-    """Every value in a document that is not a list or mapping, by its path."""
+    """Yield (path, value as text) for each scalar in nested dicts and lists."""
     if isinstance(value, Mapping):
         for name, part in value.items():
             yield from _flatten_to_path_values(part, f"{path}.{name}" if path else name)
@@ -154,7 +154,7 @@ def _diff_one_object(subject: str, before: Side, after: Side, facets_of: FacetRe
 
 
 def _field_changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
-    """The values that differ, in the order of `old` and `new`."""
+    """Return a FieldChange for each key whose value differs between two dicts, in their key order."""
     return tuple(
         FieldChange(field=name, before=old.get(name), after=new.get(name))
         for name in {**old, **new}

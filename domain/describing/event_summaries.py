@@ -40,10 +40,10 @@ def summarize_event(
     findings: ev.GroupAttempted | None = None,
     changed: Sequence[str] = (),
 ) -> str:
-    """Describe `payload` in one line for the history of `subject` (`Pod/default/a`), omitting that name.
+    """Describe a log event in one line for an object's history, without repeating that object's name.
 
-    `findings` is the attempt with the findings, if that is another one. `changed` lists which fields of a Pod
-    are different, if that is known.
+    `subject` names the object, as in `Pod/default/a`. For a repeated attempt, `findings` is the earlier
+    attempt that has the details. `changed` lists a Pod's changed fields, if known.
     """
     match payload:
         case ev.GroupAttempted():
@@ -80,7 +80,7 @@ def summarize_event(
             told = ": ".join(filter(None, (payload.reason, payload.message)))
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
-            return f"{author} says{_of_kind_name_suffix(kind, key, subject)}: {told}"
+            return f"{author} says{_object_name_suffix(kind, key, subject)}: {told}"
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
@@ -111,7 +111,7 @@ def _describe_observed_event_or_object(payload: ev.ObjectObserved | ev.ObjectGon
     body = msgspec.json.decode(payload.object)
     if kind == "Event":
         about = body["about"]
-        of = _of_kind_name_suffix(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
+        of = _object_name_suffix(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
         return f"{body['by'] or 'an Event'} says{of}: {body['reason']}: {body['message']}"
     if kind == "PodStatus":
         status = body["status"]
@@ -132,7 +132,7 @@ def _format_status_reasons(status: dict[str, Any]) -> str:
 
 
 def _prefix_object_name(kind: str, key: str, subject: str, text: str) -> str:
-    """Put the object's kind and name before `text`, unless the object is the subject."""
+    """Prefix the text with the object's kind and name, unless that object's own history is shown."""
     if f"{kind}/{key}" == subject:
         return text
     namespace, _, name = key.rpartition("/")
@@ -140,8 +140,8 @@ def _prefix_object_name(kind: str, key: str, subject: str, text: str) -> str:
     return f"{kind} {name if near else key} {text}"
 
 
-def _of_kind_name_suffix(kind: str, key: str, subject: str) -> str:
-    """Return ` of Kind name`, or nothing if the object is the subject."""
+def _object_name_suffix(kind: str, key: str, subject: str) -> str:
+    """Return a suffix such as " of Pod a", or "" if that object's own history is shown."""
     return "" if f"{kind}/{key}" == subject else f" of {kind} {key.rpartition('/')[2]}"
 
 
@@ -215,7 +215,7 @@ def _describe_object_change(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
 
 
 def _manifest_summary_suffix(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
-    """Return a colon and the facts of a manifest that matter for scheduling; empty if there are none."""
+    """Return a suffix that summarizes a manifest, such as ": gang, minCount 4"; "" if there is nothing."""
     match ev.kind_of(payload):
         case "PodGroup":
             group = read_group(manifest, arrival=0, created_us=0)
@@ -241,7 +241,7 @@ def _describe_attempt(attempt: ev.GroupAttempted, subject: str, findings: ev.Gro
 def describe_attempt_result(
     attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted, again: str = ""
 ) -> str:
-    """Describe an attempt's outcome with its message for `subject`. A refusal's is followed by `again`."""
+    """Describe a scheduling attempt's outcome for one Pod or group. `again` is a suffix for failures."""
     text = OUTCOME_LABELS.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
         placed = sum(group.placed for group in findings.groups if group.group.startswith("PodGroup/"))
@@ -266,7 +266,7 @@ def describe_advice(advice: ev.Advised) -> str:
 
 
 def describe_fitting_pods(nodes: Sequence[str], waiting: int) -> str:
-    """Describe how many of the `waiting` Pods fit, and where. `nodes` has the node of each that fits."""
+    """Return a text such as "2 of 3 Pods fit on n1". `nodes` has one entry per Pod that fits."""
     number = len(nodes)
     pods = count_noun(number, "Pod") if number == waiting else f"{number} of {waiting} Pods"
     return f"{pods} {by_count(number, 'fits', 'fit')} on {first_few(sorted(set(nodes)))}"
@@ -318,7 +318,7 @@ def describe_watch_gap(gap: NotWatched) -> str:
 
 
 def describe_member_outcome(findings: GroupAttempted, pod: str) -> str:
-    """Describe what happened to the member with the key `pod` in a refused attempt of its group."""
+    """Describe whether one Pod did fit, did not fit or was not tried in its group's failed attempt."""
     for group in findings.groups:
         fitted, untried = fitted_and_untried_pods(group)
         if pod in fitted:
@@ -331,10 +331,9 @@ def describe_member_outcome(findings: GroupAttempted, pod: str) -> str:
 
 
 def fitted_and_untried_pods(group: GroupFinding) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """The members of a refused `group` that fit, and those that were not tried, by key.
+    """Return the keys of the Pods that fitted in a group's failed attempt, and of those never tried.
 
-    Both are empty if a group above was refused and only some of the members fit: the log does not record
-    which. If none remained, all were tried.
+    Both are empty if a parent group failed and only some Pods fitted, since the log does not record which.
     """
     if group.fitted or not group.placed:
         return group.fitted, group.untried if group.remaining else ()

@@ -543,7 +543,7 @@ class PodPlacement(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Explained(Protocol):
-    """An explanation as the map of nodes reads it: the object, the moment, and why it waits."""
+    """The fields of an explanation that the node map needs: the object, the time, and why it waits."""
 
     @property
     def object(self) -> ObjectRef: ...

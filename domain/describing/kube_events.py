@@ -77,9 +77,10 @@ class RegardedPod(NamedTuple):
 
 
 class Preemptor(NamedTuple):
-    """The entity that preempted a Pod; `node` is the one for a single Pod, None for a group.
+    """The Pod or group that preempted a Pod.
 
-    `attempt` is the position of the attempt that evicted the Pod.
+    `node` is a preempting Pod's nominated node; None for a group. `attempt` is the log position of the
+    scheduling attempt that caused the eviction.
     """
 
     subject: str
@@ -100,7 +101,7 @@ class Occurrence(NamedTuple):
 
 
 class KubeEvent(msgspec.Struct, frozen=True):
-    """An Event: `count` occurrences about an unchanged Pod that differ only in their time."""
+    """A Kubernetes Event, with the count and the last time of its identical repeats."""
 
     first: Occurrence
     last: int
@@ -114,28 +115,28 @@ class KubeEvent(msgspec.Struct, frozen=True):
 
     @property
     def name(self) -> str:
-        """The Pod's name with the position of the first occurrence in 16 hexadecimal digits."""
+        """The Event's name: the Pod's name, a dot, and the first log position in hexadecimal."""
         return f"{self.first.regarding.key.partition('/')[2]}.{self.first.position:016x}"
 
 
 class ClusterBefore(Protocol):
-    """The cluster just before an event of the log, as far as Kubernetes Events need it."""
+    """Lookups in the cluster state just before a log event, used to derive Kubernetes Events."""
 
     def pod(self, key: str) -> RegardedPod | None:
-        """The Pod with this key; None if it does not exist or is not asked about."""
+        """Return the Pod with this key; None if it does not exist or this view does not track it."""
         ...
 
     def preemptor(self, evicted: PodEvicted, position: int) -> Preemptor:
-        """The entity for which the Pod is evicted at `position`."""
+        """Return the Pod or group that caused the eviction at this log position."""
         ...
 
     def attempt_with_findings(self, attempt: GroupAttempted) -> GroupAttempted:
-        """Return `attempt`, or the earlier attempt with the same findings that it refers to."""
+        """Return the attempt itself, or, if it only repeats an earlier one, that one with the details."""
         ...
 
 
 def kube_events_caused_by(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
-    """Yield the occurrences of Kubernetes Events that `event` causes for the Pods of `world`."""
+    """Yield the Kubernetes Events (Scheduled, FailedScheduling, ...) that one log event produces."""
     position, at = event.position, event.at
     match event.payload:
         case GroupAttempted() as attempt:
@@ -186,17 +187,17 @@ def truncate_note(note: str, size: int = NOTE_BYTES) -> str:
 
 
 class EventAggregator:
-    """Combines occurrences into Events.
+    """Merges repeated occurrences into Kubernetes Events with a count.
 
-    As in a cluster, repeats count as one Event if the Pod has not changed, within one hour of the clock. So
-    the Events do not depend on where in the log reading begins.
+    Repeats are merged if the Pod has not changed and they fall in the same clock hour. Fixed hours make the
+    result independent of where reading the log begins.
     """
 
     def __init__(self) -> None:
         self._events: dict[tuple[object, ...], KubeEvent] = {}
 
     def add_occurrence(self, occurrence: Occurrence) -> None:
-        """Add an occurrence that comes after all others."""
+        """Count an occurrence in its matching Event, or start a new Event. Call in log order."""
         seen = (*occurrence[2:], occurrence.at // HOUR)
         event = self._events.get(seen)
         if event is None:
@@ -213,7 +214,7 @@ class EventAggregator:
 
 
 class WholeClusterView:
-    """Looks up the Pods of Events in the whole `state`. `attempt_at` reads an earlier attempt."""
+    """Looks up any Pod, preemptor or earlier attempt of the cluster, to derive Kubernetes Events."""
 
     def __init__(self, state: State, attempt_at: Callable[[int], GroupAttempted]) -> None:
         self._state = state
@@ -239,12 +240,11 @@ class WholeClusterView:
 
 
 class OnePodView:
-    """Tracks one Pod through the log's events about it, to derive its Kubernetes Events.
+    """Tracks one Pod through the log events about it, to derive its Kubernetes Events.
 
-    The report of a tree that has been incomplete for long is not among these events. After such a report, the
-    resourceVersion may be older than in the whole cluster.
-
-    `attempt_at` reads an earlier attempt; `preemptor_at` returns the entity that preempts at a position.
+    It does not see the event that reports a group tree as incomplete for too long, so after that the Pod's
+    resourceVersion may be stale. The callbacks `attempt_at` and `preemptor_at` look up an attempt and a
+    preemptor by log position.
     """
 
     def __init__(

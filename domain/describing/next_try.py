@@ -48,7 +48,7 @@ _CLAIM_EVENTS = tuple(
 
 
 def next_try_us(state: State, entity: Entity, now: int) -> int | None:
-    """The earliest time of the next attempt of `entity`; None if it needs an event."""
+    """Return the earliest time of the next scheduling attempt; None if only a cluster change triggers one."""
     match state.queue.lane_of(entity, now):
         case Lane.ACTIVE:
             return now
@@ -59,7 +59,7 @@ def next_try_us(state: State, entity: Entity, now: int) -> int | None:
 
 
 def retry_event_types(state: State, entity: Entity) -> tuple[str, ...]:
-    """The types of events that can cause the next attempt; none if it is due anyway."""
+    """Return the event types that can trigger a new scheduling attempt; empty if no trigger is needed."""
     if entity.gate is not None:
         return _ungating_event_types(state, entity)
     if state.is_observe_only or entity.verdict is LastOutcome.UNTRIED or state.queue.is_woken(entity):
@@ -88,7 +88,7 @@ def _ungating_event_types(state: State, entity: Entity) -> tuple[str, ...]:
 
 
 def queue_position(state: State, entity: Entity, now: int) -> QueuePlace | None:
-    """The place of `entity` among those that are due; None if it is not due."""
+    """Return an entity's position in the active queue, and those ahead; None if it is not in that queue."""
     queue = state.queue
     if queue.lane_of(entity, now) is not Lane.ACTIVE:
         return None
@@ -157,7 +157,7 @@ def describe_next_attempt(state: State, entity: Entity, now: int) -> str:
 
 
 def describe_awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
-    """Describe the `victims` (keys of Pods) that have not ended yet; empty if all have."""
+    """Describe the preempted Pods that are still terminating; empty if all have ended."""
     ending = [pod for key in victims if (pod := state.pods.get(key)) is not None and not pod.terminal]
     since = [pod.deletion.at for pod in ending if pod.deletion is not None]
     if not since:
@@ -228,7 +228,10 @@ def _describe_unmet_quorum(state: State, root: Group) -> str:
 
 
 def describe_what_gate_awaits(state: State, entity: Entity, group: Group) -> tuple[str, ...]:
-    """List what a gated entity lacks in or above `group`, by name or count; empty if it is not gated."""
+    """List what keeps a gang out of the queue: missing Pods or groups, or scheduling gates.
+
+    Missing members are counted for `group`. The result is empty if the entity is not gated.
+    """
     gate = entity.gate
     if gate is None:
         return ()
@@ -243,7 +246,7 @@ def describe_what_gate_awaits(state: State, entity: Entity, group: Group) -> tup
 
 
 def _missing_group_names(state: State, entity: Entity) -> tuple[str, ...]:
-    """The group that the Pods of `entity` refer to, if it does not exist."""
+    """Return the kind and key of the group that the Pods refer to, if it does not exist; else ()."""
     known = entity.is_pod or state.group_of(entity.name) is not None
     return () if known else (f"{entity.kind} {entity.key}",)
 

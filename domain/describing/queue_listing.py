@@ -80,7 +80,7 @@ def list_queue(state: State, now: int) -> QueueListing:
 
 
 def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
-    """The sort key by which entities are tried."""
+    """Return the key function that sorts queued Pods and gangs into scheduling order."""
     if state.policy is None:
         return Entity.sort_key
     from ganger.domain.scheduling.policies import policy_of  # `queue` starts without the cycle
@@ -89,7 +89,7 @@ def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]
 
 
 def _rows_for_assumed_pods(state: State) -> Iterator[QueuedEntity]:
-    """The assumed Pods by entity, oldest first. They are ahead of all others, and need no attempt."""
+    """Yield a queue row for each Pod or gang that has its nodes but awaits binding, oldest first."""
     by_entity: dict[str, list[Pod]] = {}
     for pod in assumed_pods(state):
         by_entity.setdefault(state.entity_name(pod), []).append(pod)
@@ -115,7 +115,7 @@ def describe_assumed_pod(pod: Pod, awaited: str) -> str:
 
 
 def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str:
-    """Describe when `entity` is tried; for a gated one, return Kubernetes' text."""
+    """Describe when a queued Pod or gang is tried next; if it is gated, return the gate's message."""
     if entity.gate is not None:
         return entity.gate.text
     match lane:
@@ -128,7 +128,7 @@ def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str
 
 
 def is_preemptor_without_backoff(state: State, entity: Entity) -> bool:
-    """Return True for a preemptor under the policy `gpu`, which is retried once its victims end."""
+    """Return whether an entity waits for its victims under the `gpu` policy, which then needs no backoff."""
     return state.policy is not None and entity.verdict is LastOutcome.WAITING
 
 
@@ -168,7 +168,7 @@ def _reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
 
 
 def _requested_resources_clause(state: State, entity: Entity) -> str:
-    """The resources that `entity` requests, as in `CPU, memory, GPUs or a Pod slot are`."""
+    """Return the requested resources as a sentence part, such as "CPU, GPUs or a Pod slot are"."""
     shapes = refused_request_of(state, entity).shapes
     wanted = [
         _resource_display_name(name)

@@ -9,7 +9,10 @@ from ganger.domain.log import events as ev
 
 
 def describe_rejection_or_pause(setback: ev.Setback) -> str:
-    """Describe a stuck or rejected Pod, or a pause, in words that follow its name. Names no other job."""
+    """Describe a stuck Pod, a rejected Pod, or a pause of a job's preemption or node reservation.
+
+    The text follows the object's name, as in "is stuck in Terminating on ...". It never names another job.
+    """
     match setback:
         case ev.PodStuck(node=node):
             why = "the node is unreachable" if setback.unreachable else "it has outlasted its grace period"
@@ -31,7 +34,7 @@ def parse_preemption_pause_end(message: str) -> str | None:
     return _extract_placeholder_value(message, preemption_paused_text)
 
 
-def parse_event_pause_end(message: str) -> str | None:
+def parse_pause_end_from_event(message: str) -> str | None:
     """Extract the end of the pause from the message of the Event PreemptionPaused; else None."""
     return _extract_placeholder_value(message, lambda until: f"{_describe_preemption_pause(until)}.")
 
@@ -41,12 +44,12 @@ def _describe_preemption_pause(until: str) -> str:
 
 
 def parse_binding_refusal(message: str) -> str | None:
-    """Extract why the binding would fail, if `message` gives that as the reason to preempt nothing."""
+    """Extract the cause from a message that skips preemption because the binding would fail; else None."""
     return _extract_placeholder_value(message, futile_preemption_text)
 
 
 def _extract_placeholder_value(message: str, text: Callable[[str], str]) -> str | None:
-    """Find the template `text` in `message`, and return the value filled into it; else None."""
+    """Return the argument with which the formatter `text` produced a part of `message`; else None."""
     before, after = map(re.escape, text("\0").split("\0"))
     found = re.search(rf"{before}(.+?){after}(?!\w)", message)
     return None if found is None else found[1]

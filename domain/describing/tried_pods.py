@@ -24,9 +24,10 @@ from ganger.domain.state.state import State
 
 
 class TriedPod(NamedTuple):
-    """One Pod during a replayed attempt, with the node `usage` of that moment (which changes later).
+    """One Pod's step in a replayed scheduling attempt.
 
-    `where` is the domain of its groups, `node` the one it got or would have got.
+    `usage` is the node usage that the Pod saw; later steps mutate it. `where` is the topology domain in which
+    it was tried. `node` is the node that it got or would have got; None if it did not fit.
     """
 
     pod: Pod
@@ -37,9 +38,10 @@ class TriedPod(NamedTuple):
 
 
 def first_unfit_pod(state: State, entity: Entity, now: int, among: Collection[str] = ()) -> TriedPod | None:
-    """The first Pod, of those `among` if any are given, which would not fit if `entity` were tried now.
+    """Simulate scheduling a Pod or gang now, and return the first Pod that fits on no node.
 
-    None if there is none, or if `entity` cannot be tried.
+    `among`, if not empty, limits the result to these Pod keys. Returns None if there is no such Pod, the
+    entity is gated, or a plugin fails.
     """
     if entity.gate is not None:
         return None
@@ -81,7 +83,7 @@ _Domains = tuple[tuple[str, str], ...]
 
 
 def _chosen_domains_by_group(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
-    """The groups of a tree by subject, each with its topology domains."""
+    """Yield each group's name with the topology domains chosen for it and its ancestors."""
     key = outcome.branch.group.topology_key
     chosen = above if key is None or outcome.domain is None else (*above, (key, outcome.domain))
     yield outcome.branch.group.subject, chosen
@@ -90,7 +92,7 @@ def _chosen_domains_by_group(outcome: GroupOutcome, above: _Domains) -> Iterator
 
 
 def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
-    """The Pods that were tried in a refused tree, or a part of it. `usage` is restored afterwards."""
+    """Replay a group tree's failed attempt, yielding each Pod tried. Restores `usage` at the end."""
     inner = usage_in_domain(outcome, usage)
     if inner is not usage:
         where = outcome.domain
@@ -118,7 +120,7 @@ def _replay_leaf_group(outcome: GroupOutcome, usage: NodeUsage, where: str | Non
 def _unfit_pods_at_step(
     outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None
 ) -> Iterator[TriedPod]:
-    """The Pods that did not fit on any node, tried after `after` others were placed."""
+    """Yield the Pods that failed to fit at the point when exactly `after` Pods had been placed."""
     for misfit in outcome.misfits:
         if misfit.after == after:
             yield TriedPod(misfit.pods[0], misfit.shape, usage, where, None)

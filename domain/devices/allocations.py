@@ -22,9 +22,10 @@ class DeviceId(NamedTuple):
 
 
 class AllocatedDevice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """One device for `request`, which is `request/alternative` for one of `firstAvailable`.
+    """One device allocated to a request of a ResourceClaim.
 
-    A share of a device has a `share_id`, and its `consumed_capacity` as quantities, sorted by name.
+    For a `firstAvailable` subrequest, `request` is `request/subrequest`. A shared device also has a
+    `share_id`, and its `consumed_capacity` as (name, quantity) pairs sorted by name.
     """
 
     request: str
@@ -43,7 +44,7 @@ class AllocatedDevice(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
 
 class Allocation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """The devices allocated to a claim. A node must match a term of `node_selector`; None: all nodes."""
+    """The devices allocated to a claim, and the nodes that can use them (all, without a selector)."""
 
     devices: tuple[AllocatedDevice, ...] = ()
     node_selector: tuple[SelectorTerm, ...] | None = None

@@ -36,7 +36,7 @@ TIMED_OUT = "timed out trying to allocate devices"
 
 
 class AllocationError(GangerError):
-    """An error that ends the Pod's attempt, whatever other nodes offer. Its text is Kubernetes'."""
+    """A device allocation error that aborts the Pod's attempt on all nodes, with Kubernetes' message."""
 
     def __init__(self, claim: ResourceClaimFacts, request: RequestFacts, text: str) -> None:
         super().__init__(text)
@@ -45,10 +45,10 @@ class AllocationError(GangerError):
 
 
 class DeviceSearch:
-    """A depth-first search for devices for the `claims` on `node`. Their DeviceClasses must exist.
+    """A depth-first search for devices that satisfy a Pod's ResourceClaims on one node.
 
-    After `run` has found nothing, `requests[reached]` is the first request which cannot be served together
-    with those before it, and `before` is the first way to serve those.
+    The claims' DeviceClasses must exist. If `run` fails, `reached` is the index of the first request that
+    cannot be satisfied along with the earlier ones, and `before` has the devices first picked for those.
     """
 
     def __init__(
@@ -82,7 +82,7 @@ class DeviceSearch:
         return [str(part.pool) for part in self.pools if part.pool.complete and not part.valid]
 
     def run(self) -> list[DevicePick] | None:
-        """The first solution, in the order of the requests; None if there is none. Raises AllocationError."""
+        """Return the first set of devices that satisfies all requests, or None. Raises AllocationError."""
         self._check_claim_sizes()
         # One generator for each request which is served now. Each step of it puts its next way on the picks.
         served: list[Iterator[bool]] = []
@@ -97,7 +97,7 @@ class DeviceSearch:
         return self._picks.stack
 
     def _check_claim_sizes(self) -> None:
-        """Raise if a claim is too large even with its smallest alternatives."""
+        """Raise AllocationError if a claim needs more than 32 devices even with its smallest alternatives."""
         counted: dict[str, int] = {}
         for claim, alternatives in self.requests:
             least = min(self._count_needed_devices(claim, request) for request in alternatives)
@@ -116,7 +116,7 @@ class DeviceSearch:
         return len(self._picks_for_mode_all(claim, request)) if request.count is None else request.count
 
     def _picks_for_mode_all(self, claim: ResourceClaimFacts, request: RequestFacts) -> list[DevicePick]:
-        """Return the picks for a request of mode `All`. Raises unless all pools are complete and valid."""
+        """Return all devices that match an `All` request. Raises if a pool is incomplete or invalid."""
         if (claim.key, request.name) not in self._all:
             needed = self._all[claim.key, request.name] = []
             for part in self.pools:
@@ -133,7 +133,7 @@ class DeviceSearch:
     def _try_alternatives(
         self, claim: ResourceClaimFacts, alternatives: Sequence[RequestFacts]
     ) -> Iterator[bool]:
-        """Push each way to serve a request on the stack of picks in turn, and yield True for it."""
+        """Backtrack over the ways to satisfy a request, yielding True while each is on the pick stack."""
         remaining = MAX_DEVICES_OF_CLAIM - sum(pick.claim is claim for pick in self._picks.stack)
         for request in alternatives:
             if not 0 < self._count_needed_devices(claim, request) <= remaining:
@@ -162,7 +162,7 @@ class DeviceSearch:
     def _try_combinations(
         self, claim: ResourceClaimFacts, request: RequestFacts, count: int, start: int
     ) -> Iterator[bool]:
-        """Each way to pick `count` more devices from those at `start` and later."""
+        """Backtrack over the choices of `count` devices from index `start` on, yielding True for each."""
         picks = self._picks
         failed: set[Hashable] = set()
         for index in range(start, len(self.devices)):
@@ -193,9 +193,9 @@ class DeviceSearch:
     def _has_too_few_devices(
         self, claim: ResourceClaimFacts, request: RequestFacts, count: int, start: int
     ) -> bool:
-        """Whether fewer than `count` devices from `start` on could be picked next.
+        """Return whether fewer than `count` usable devices remain from index `start` on.
 
-        A failed branch has asked the selectors about these devices already, so none of them fails here.
+        Selectors cannot raise an error here: the search has already evaluated them on these devices.
         """
         for device in self.devices[start:]:
             self._count_step_or_time_out()
@@ -223,7 +223,7 @@ class DeviceSearch:
         return self._kinds[device]
 
     def _obstacle_and_attributes(self, pick: DevicePick) -> Hashable:
-        """Return the obstacle and the constrained attributes of an unused device, for one request."""
+        """Return why a request cannot use a free device, if so, and the attributes that constraints read."""
         self._count_step_or_time_out()
         obstacle = (
             self._picks.selector_obstacle(pick)
@@ -255,7 +255,7 @@ def _allocation_error_for_request(
 
 
 def attributes_read_by(specs: Iterable[ClaimedDevices], objects: DeviceObjects) -> AttributeNames:
-    """Return the attributes that `specs` may read, with and without their domain; None for any."""
+    """Return the device attribute names, qualified and bare, that the claims read; None if unknown."""
     names: set[str] = set()
     for spec in specs:
         names.update(constraint.attribute for constraint in spec.constraints)
@@ -277,7 +277,7 @@ def _attributes_read_by_selector(expression: str) -> AttributeNames:
 def node_equivalence_key(
     node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usage: DeviceUsage
 ) -> Hashable:
-    """Return a key that is equal for nodes on which allocation ends alike, given the attributes `read`."""
+    """Return a cache key that is equal for nodes on which device allocation has the same result."""
     key: list[Hashable] = []
     for pool in (one.restricted_to_node_slices(node) for one in objects.pools.candidates_for_node(node.name)):
         if any(reached := pool.reachable_flags(node)):
@@ -291,10 +291,10 @@ def node_equivalence_key(
 
 @dataclass(frozen=True)
 class UnservedRequest:
-    """A failed device request: the devices that it could take, and the obstacle for each other one.
+    """A device request that failed: the devices that it could use, and why it cannot use each other one.
 
-    With constraints or counters another choice may give more `usable` devices, but not enough. Later
-    devices are left out if the selectors cost more than a search may.
+    With constraints or shared counters, another choice might give more usable devices, but still too few. The
+    lists are cut short if evaluating the selectors exceeds the step limit.
     """
 
     request: RequestFacts
@@ -304,10 +304,10 @@ class UnservedRequest:
 
 @dataclass(frozen=True)
 class Unallocatable:
-    """Why claims cannot be allocated: the first request that cannot be served, or that ends in `error`.
+    """Why a Pod's claims cannot be allocated on a node: the first request that fails or raises an error.
 
-    `alternatives` has one entry for an `exactly` request. The devices of incomplete and invalid pools, each
-    `driver/pool`, are not looked at. `served` counts the requests before it.
+    `served` counts the requests satisfied before it. `alternatives` has one entry per subrequest, or a single
+    one for an `exactly` request. The incomplete and invalid pools, named `driver/pool`, were not searched.
     """
 
     claim: str

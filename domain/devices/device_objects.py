@@ -64,7 +64,7 @@ class DeviceObjects:
                 raise ValueError(f"{kind} is no kind for devices")
 
     def remove(self, kind: str, key: str) -> None:
-        """Remove an object which exists."""
+        """Remove a DRA object by kind and key. The object must exist."""
         match kind:
             case "DeviceClass":
                 del self.classes[key]
@@ -101,7 +101,7 @@ class DeviceObjects:
         )
 
     def taints_of(self, device: PublishedDevice) -> Iterator[tuple[Taint, str | None]]:
-        """The taints of `device`: those of its driver, then those of DeviceTaintRules, with their names."""
+        """Yield a device's taints, each with its DeviceTaintRule's name; the driver's first, with None."""
         for taint in device.manifest.get("taints") or ():
             yield parse_taint(taint), None
         for name, rule in sorted(self.taint_rules.items()):
@@ -109,7 +109,7 @@ class DeviceObjects:
                 yield rule.taint, name
 
     def class_for_extended_resource(self, resource: str) -> DeviceClassFacts | None:
-        """The DeviceClass which serves an extended resource: the newest, then the first by name."""
+        """Return the newest DeviceClass that backs an extended resource (ties by name), or None."""
         if resource.startswith(CLASS_RESOURCE_PREFIX):
             return self.classes.get(resource.removeprefix(CLASS_RESOURCE_PREFIX))
         serving = [one for one in self.classes.values() if one.extended_resource == resource]
@@ -133,7 +133,7 @@ class DeviceUser(NamedTuple):
 
 
 class PoolUsage:
-    """The users of the allocated devices of one pool, by the name of the device. It is immutable."""
+    """An immutable map from each allocated device of one pool to the claims that use it."""
 
     def __init__(self, holders: dict[str, tuple[DeviceUser, ...]]) -> None:
         self.holders = holders
@@ -151,10 +151,9 @@ _UNUSED = PoolUsage({})
 
 
 class DeviceUsage:
-    """The allocated devices. Admin access does not count as using a device.
+    """Tracks which claims use which devices. Admin access does not count as use.
 
-    With a `base` it starts as that, and stores only its own changes. So a cycle copies nothing of the
-    cluster.
+    It can overlay a `base` instance and store only the differences, so a scheduling cycle copies nothing.
     """
 
     def __init__(self, base: "DeviceUsage | None" = None) -> None:
@@ -170,11 +169,11 @@ class DeviceUsage:
         return self._pools.get(pool) or (_UNUSED if self._base is None else self._base.of_pool(pool))
 
     def users_of(self, device: DeviceId) -> tuple[DeviceUser, ...]:
-        """Return one user for a whole device, or one for each share, in no fixed order."""
+        """Return the claims that use a device, unordered; a shared device has one entry per share."""
         return self.of_pool(device.pool_id).holders.get(device.name, ())
 
     def consumed_capacity(self, device: DeviceId, capacity: str) -> Fraction:
-        """Sum what the shares of `device` consume of one capacity."""
+        """Return how much of a shared device's named capacity its allocations consume in total."""
         shares = (dict(holder.allocated.consumed_capacity) for holder in self.users_of(device))
         return sum((parse_quantity(share.get(capacity, 0)) for share in shares), Fraction())
 

@@ -10,7 +10,10 @@ from ganger.domain.kube.taints import Taint
 
 
 class NotSelected(msgspec.Struct, frozen=True):
-    """A device fails selector number `index` of `device_class` (None: of the request), maybe by `error`."""
+    """A device is rejected because a CEL selector was false, or failed with `error`.
+
+    `index` is the selector's position in `device_class`, or in the request if `device_class` is None.
+    """
 
     device_class: str | None
     index: int
@@ -19,13 +22,13 @@ class NotSelected(msgspec.Struct, frozen=True):
 
 
 class DeviceInUse(msgspec.Struct, frozen=True):
-    """A device is taken by `claims` (sorted keys), which may be other claims of the same Pod."""
+    """A device is already allocated to other claims (sorted keys), possibly of the same Pod."""
 
     claims: tuple[str, ...]
 
 
 class CapacityShort(msgspec.Struct, frozen=True):
-    """A device has only `free` left of a capacity; `free` is None if it has no such capacity."""
+    """A device has too little of a capacity left. `free` is None if it lacks that capacity entirely."""
 
     capacity: str
     needed: str
@@ -39,7 +42,7 @@ class ShareNotAllowed(msgspec.Struct, frozen=True):
 
 
 class CounterShort(msgspec.Struct, frozen=True):
-    """Other devices of the pool, such as partitions of the same GPU, leave too little of a counter."""
+    """Too little of a shared counter is left, since other devices (such as GPU partitions) consume it."""
 
     counter_set: str
     counter: str
@@ -48,14 +51,14 @@ class CounterShort(msgspec.Struct, frozen=True):
 
 
 class DeviceTainted(msgspec.Struct, frozen=True):
-    """The request does not tolerate `taint`. It comes from the DeviceTaintRule `rule`, or from the driver."""
+    """A device has a taint that the request does not tolerate. `rule` is its DeviceTaintRule, if any."""
 
     taint: Taint
     rule: str | None
 
 
 class ConstraintBroken(msgspec.Struct, frozen=True):
-    """A device's attribute `value` (None: missing) breaks a matchAttribute or distinctAttribute rule."""
+    """A device violates a matchAttribute or distinctAttribute. `value` is None if it lacks the attribute."""
 
     constraint: ConstraintFacts
     value: str | None

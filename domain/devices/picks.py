@@ -45,11 +45,10 @@ class DevicePick(NamedTuple):
 
     @property
     def consumed_by_capacity_name(self) -> dict[str, str | None]:
-        """The quantity that this pick takes of each capacity, sorted; None where that is forbidden.
+        """The quantity that the request would consume of each of the device's capacities, sorted by name.
 
-        Of a whole device it is what the request names.
-
-        For a device that is not shared, these are the quantities that the request names.
+        A quantity is None if the `requestPolicy` forbids it. For a device that is not shared, these are the
+        requested quantities.
         """
         requested = dict(self.request.capacity)
         if not self.device.shared:
@@ -61,7 +60,7 @@ class DevicePick(NamedTuple):
 
 
 class DevicePicks:
-    """The devices chosen so far for one Pod's claims on `node`, as a stack on top of `usage`."""
+    """A stack of the devices tentatively chosen for one Pod's claims on a node, for backtracking."""
 
     def __init__(
         self, objects: DeviceObjects, usage: DeviceUsage, node: NodeFacts, picks: Iterable[DevicePick] = ()
@@ -92,7 +91,7 @@ class DevicePicks:
         return not self._by_device.get(device) and not self._usage.users_of(device.id)
 
     def in_use_obstacle(self, pick: DevicePick) -> DeviceInUse | None:
-        """Return the claims whose use of the device conflicts with `pick`; None if there are none.
+        """Return the claims that already use a candidate device and so block it; None if none does.
 
         Admin access conflicts only within its claim, and a share only with a user of the whole device.
         """
@@ -108,7 +107,7 @@ class DevicePicks:
         return DeviceInUse(tuple(sorted(claims))) if claims else None
 
     def selector_obstacle(self, pick: DevicePick) -> NotSelected | None:
-        """Return the first selector that is not true: those of the class, then those of the request."""
+        """Return the first CEL selector that rejects the device (the DeviceClass's first), or None."""
         key = pick.request, pick.device
         if key not in self._refusals:
             self._refusals[key] = self._find_failing_selector(pick)
@@ -125,7 +124,7 @@ class DevicePicks:
         return None
 
     def fit_obstacle(self, pick: DevicePick) -> DeviceObstacle | None:
-        """Return the first obstacle by counters, taints, constraints or capacity; else None."""
+        """Return why a device fails on counters, taints, constraints or capacity; None if it passes."""
         return (
             self._counter_obstacle(pick.device)
             or self.taint_obstacle(pick)
@@ -181,7 +180,10 @@ class DevicePicks:
         return None
 
     def _counter_obstacle(self, device: PublishedDevice) -> CounterShort | None:
-        """Return a counter that is short. An overdrawn one also stops devices that use other counters."""
+        """Return a shared counter with too little left for the device; None if there is none.
+
+        An overdrawn counter also blocks the pool's devices that consume only other counters.
+        """
         if self._consumes_counters(device):
             needed = dict(device.counters)
             for counter, free in self._free_counters(device).items():
@@ -196,7 +198,7 @@ class DevicePicks:
                 free[counter] += sign * amount
 
     def _consumes_counters(self, device: PublishedDevice) -> bool:
-        """Return True if a pick would consume counters. A shared device does so only with its first share."""
+        """Return True if allocating the device would consume counters. A shared one does so only once."""
         return bool(device.counters) and (not device.shared or self.is_unused(device))
 
     def _free_counters(self, device: PublishedDevice) -> dict[CounterId, Fraction]:
@@ -211,7 +213,7 @@ class DevicePicks:
 
 
 def build_claim_allocation(claim: str, picks: Iterable[DevicePick], node: str) -> Allocation:
-    """The allocation of the claim with the key `claim`, from a solution for `node`."""
+    """Build a claim's allocation from the devices that were chosen for it on a node."""
     own = [pick for pick in picks if pick.claim.key == claim]
     return Allocation(
         devices=tuple(map(_to_allocated_device, own)),
@@ -236,7 +238,7 @@ def _to_allocated_device(pick: DevicePick) -> AllocatedDevice:
 
 
 def _share_id(pick: DevicePick) -> str:
-    """Derive the UUID of a share from `pick`, so that a replay repeats it. Kubernetes' is random."""
+    """Return a deterministic UUID for a device share, so that replays match. Kubernetes uses a random one."""
     share = f"{pick.claim.key} {pick.request.name} {pick.device.id}"
     return unpack_uid(hashlib.sha256(share.encode()).digest()[:16])
 
@@ -244,7 +246,10 @@ def _share_id(pick: DevicePick) -> str:
 def _node_selector_for_devices(
     devices: Sequence[PublishedDevice], node: str
 ) -> tuple[SelectorTerm, ...] | None:
-    """The nodes which can use all of `devices`. The API allows one term in the selector of each."""
+    """Return a node selector for the nodes that can access all the devices; None if every node can.
+
+    The terms can be merged because the API allows only one in each device's selector.
+    """
     if any(device.reach.node_name or device.manifest.get("bindsToNode") for device in devices):
         return (SelectorTerm(labels=(), fields=(equals_requirement(NODE_NAME_FIELD, node),)),)
     terms = [term for device in devices for term in device.reach.selector or ()]
@@ -257,9 +262,10 @@ def _node_selector_for_devices(
 
 
 def capacity_consumed_by_share(capacity: Mapping[str, Any], requested: str | None) -> str | None:
-    """The quantity that a share takes of one `capacity`; None if its `requestPolicy` forbids the request.
+    """Return how much of a shared device's capacity a request uses; None if `requestPolicy` forbids it.
 
-    A request is rounded up to what the policy allows. Without one, a share takes the default, or else all.
+    The amount is rounded up to an allowed value. A request without an amount consumes the policy's default,
+    or else the whole capacity.
     """
     policy = capacity.get("requestPolicy") or {}
     if requested is None:
@@ -286,7 +292,7 @@ def _round_up_into_range(valid_range: Mapping[str, Any], requested: str) -> str 
 
 
 def cached_selector_result(expression: str, device: PublishedDevice) -> tuple[bool | str, int]:
-    """Whether the selector `expression` matches, or the text of its error; and its steps."""
+    """Evaluate a CEL selector on a device, with caching. Return the bool or error text, and the cost."""
     answer = device.answers.get(expression)
     if answer is None:
         if len(device.answers) >= _MAX_CACHED_ANSWERS:

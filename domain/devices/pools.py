@@ -41,7 +41,7 @@ class PoolOnNode(NamedTuple):
 
 
 class DevicePool:
-    """A DRA resource pool: its newest slices, sorted by name. It is `complete` if all are published."""
+    """A DRA pool: its ResourceSlices of the newest generation, by name. `complete` means none is missing."""
 
     def __init__(self, pool_id: PoolId, slices: Collection[ResourceSliceFacts]) -> None:
         generation = max(one.generation for one in slices)
@@ -85,7 +85,10 @@ class DevicePool:
         return all(reach.node_name == node for one in self._published for reach in one.node_reaches)
 
     def restricted_to_node_slices(self, node: NodeFacts) -> "DevicePool":
-        """Return the slices that reach `node` if they form a complete pool, as Kubernetes does; else self."""
+        """Return a pool of only the slices that a node can access, as Kubernetes does.
+
+        Returns this pool unchanged if those slices do not form a complete pool.
+        """
         if self.complete and len(self.slices) == len(self._published):
             return self
         near = [
@@ -97,11 +100,11 @@ class DevicePool:
         return self._parts[names] if near and self._parts[names].complete else self
 
     def reachable_flags(self, node: NodeFacts) -> tuple[bool, ...]:
-        """Whether `node` can use each slice, or each device of a slice whose devices have their own reach."""
+        """Return whether the node can access each slice (each device, with `perDeviceNodeSelection`)."""
         return tuple([reach.includes_node(node) for reach in self._reaches])
 
     def digest(self, read: AttributeNames) -> bytes:
-        """Hash the pool without its name, its reach, and the values of attributes outside `read`."""
+        """Hash the pool's content, ignoring its name, its nodes, and attribute values not named in `read`."""
         digest = self._digests.get(read)
         if digest is None:
             if len(self._digests) >= _MAX_CACHED_DIGESTS:
@@ -119,7 +122,7 @@ class DevicePool:
         return digest
 
     def devices_usable_on_node(self, node: NodeFacts) -> PoolOnNode | None:
-        """Return the devices that `node` can use; None if no slice reaches it."""
+        """Return the pool's devices that a node can use; None if it can access none of the slices."""
         if not any(self.reachable_flags(node)):
             return None
         usable: list[PublishedDevice] = []
@@ -162,7 +165,7 @@ def _devices_of_slice(facts: ResourceSliceFacts) -> list[PublishedDevice]:
 
 
 class Pools:
-    """All ResourceSlices by name, with an index by node. A pool is made at its first use after a change."""
+    """An index of all ResourceSlices by name, pool and node. DevicePools are built lazily and cached."""
 
     def __init__(self) -> None:
         self.slices: dict[str, ResourceSliceFacts] = {}
@@ -198,12 +201,13 @@ class Pools:
         return pool
 
     def node_names(self) -> list[str | None]:
-        """The nodes that slices name, in no certain order. None stands for slices that select nodes."""
+        """Return the slices' `nodeName`s, unordered, and None if any slice uses a selector or `allNodes`."""
         return list(self._by_node)
 
     def nodes_of_slice_pool(self, slice_name: str) -> set[str | None]:
-        """Return the nodes that the pool of a slice names, as `node_names` does; empty for an unknown
-        slice.
+        """Return the node names of all slices in the same pool as this slice; empty if it is unknown.
+
+        None in the result stands for a node selector or `allNodes`.
         """
         facts = self.slices.get(slice_name)
         return (
@@ -213,12 +217,12 @@ class Pools:
         )
 
     def candidates_for_node(self, node: str) -> list[DevicePool]:
-        """The pools that may reach `node`, by driver and name."""
+        """Return the pools that a node might be able to access, sorted by driver and name."""
         ids = {*self._by_node.get(node, {}).values(), *self._by_node.get(None, {}).values()}
         return list(map(self.get, sorted(ids)))
 
     def usable_on_node(self, node: NodeFacts) -> list[PoolOnNode]:
-        """The pools that reach `node`, in order. Those with binding conditions come last."""
+        """Return the pools that a node can use, in allocation order: those with binding conditions last."""
         found = [
             part
             for pool in self.candidates_for_node(node.name)

@@ -23,7 +23,7 @@ ENTRY_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
 
 
 class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """A DeviceClass. `selectors` are expressions in CEL, and `created` is in RFC 3339."""
+    """A parsed DeviceClass, with its CEL selectors and its creation time in RFC 3339."""
 
     name: str
     selectors: tuple[str, ...] = ()
@@ -32,9 +32,10 @@ class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=Tru
 
 
 class RequestFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
-    """An `exactly` request, or one alternative of `firstAvailable`, with the name `request/alternative`.
+    """A parsed device request of a claim: `exactly`, or one alternative of `firstAvailable`.
 
-    `count` is None for all devices. `capacity` has quantities, sorted by name.
+    An alternative is named `request/alternative`. `count` is None for allocation mode All. `capacity` has the
+    requested quantities, sorted by name.
     """
 
     name: str
@@ -51,7 +52,7 @@ class RequestFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True, c
 
 
 class ConstraintFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """A claim's rule that the devices of `requests` (empty: all) have equal or `distinct` attributes."""
+    """A claim's matchAttribute or distinctAttribute constraint. Empty `requests` means all requests."""
 
     attribute: str
     distinct: bool = False
@@ -87,10 +88,9 @@ class ClaimOwner(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ResourceClaimFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """A ResourceClaim under its `key`, `namespace/name`.
+    """A parsed ResourceClaim. `key` is `namespace/name`, and `owner` is its controller.
 
-    `owner` is its controller. `true_conditions` has what drivers report as True, each as the
-    device (`driver/pool/name`) and the type of the condition.
+    `true_conditions` lists the device conditions with status True, as (`driver/pool/name`, condition type).
     """
 
     key: str
@@ -211,7 +211,7 @@ def _parse_consumer(manifest: Mapping[str, Any]) -> ClaimConsumer:
 class ClaimEntry(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """An entry of `spec.resourceClaims`, which names either a `claim` or a `template`.
 
-    An entry of a Pod means the claim of its PodGroup if that has an equal entry.
+    If a Pod and its PodGroup have an equal entry, the Pod uses the PodGroup's claim.
     """
 
     name: str
@@ -228,6 +228,6 @@ def parse_claim_entries(spec: Mapping[str, Any]) -> tuple[ClaimEntry, ...]:
 
 
 def generated_claim_names(status: Mapping[str, Any]) -> dict[str, str | None]:
-    """The names of the claims that were made from templates, by entry. None means that it needs no claim."""
+    """Map each `resourceClaims` entry to the claim generated from its template; None if none is needed."""
     made = status.get("resourceClaimStatuses") or ()
     return {one.get("name") or "": one.get("resourceClaimName") for one in made}

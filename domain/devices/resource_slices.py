@@ -20,7 +20,7 @@ PoolId: TypeAlias = tuple[str, str]
 
 
 class NodeReach(msgspec.Struct, frozen=True, array_like=True):
-    """The nodes which can use a slice or a device: one by name, those of a selector, or all."""
+    """The nodes that can access a ResourceSlice or a device: `nodeName`, `nodeSelector` or `allNodes`."""
 
     node_name: str | None = None
     selector: tuple[SelectorTerm, ...] | None = None
@@ -48,7 +48,7 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
 
     @property
     def node_reaches(self) -> list[NodeReach]:
-        """The nodes that can use the slice, or else those for each of its devices."""
+        """The slice's node selection, or each device's with `perDeviceNodeSelection`."""
         return [self.reach] if self.reach else list(map(parse_node_reach, self.devices))
 
     @property
@@ -58,7 +58,11 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
 
 
 class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """A parsed DeviceTaintRule. `selector` is driver, pool and name (each None for any); None: no device."""
+    """A parsed DeviceTaintRule.
+
+    `selector` is (driver, pool, device name), where None is a wildcard. A rule without a selector matches no
+    device.
+    """
 
     taint: Taint
     selector: tuple[str | None, str | None, str | None] | None
@@ -105,7 +109,7 @@ CounterId: TypeAlias = tuple[str, str]
 
 
 class PublishedDevice:
-    """A device as its driver published it. It is immutable, so it caches the `answers` of selectors.
+    """An immutable device from a ResourceSlice. It caches the results of CEL selectors in `answers`.
 
     `counters` is what it consumes of the counters of its pool. A `shared` device can be in several claims.
     """
@@ -123,7 +127,7 @@ class PublishedDevice:
         self.answers: dict[str, tuple[bool | str, int]] = {}
 
     def attribute(self, qualified_name: str) -> tuple[str, str] | None:
-        """The type and the value of an attribute, if there is one. A short name has the driver's domain."""
+        """Return an attribute's (type, value), or None. A name without a domain is in the driver's."""
         attributes = self.manifest.get("attributes") or {}
         short_name = qualified_name.removeprefix(f"{self.id.driver}/")
         typed = attributes.get(qualified_name) or attributes.get(short_name) or {}
@@ -131,6 +135,6 @@ class PublishedDevice:
 
 
 def parse_counters(counter_set: str, entry: Mapping[str, Any]) -> tuple[tuple[CounterId, Fraction], ...]:
-    """The field `counters` of an entry of `sharedCounters` or `consumesCounters`, sorted."""
+    """Parse the `counters` of a `sharedCounters` or `consumesCounters` entry, sorted by name."""
     counters = sorted((entry.get("counters") or {}).items())
     return tuple(((counter_set, name), parse_quantity(one.get("value") or 0)) for name, one in counters)

@@ -4,7 +4,7 @@ from typing import Final
 
 
 class Code:
-    """The stable codes of findings, as in the JSON of an answer: the stage, a dot, and the cause."""
+    """The stable codes of findings in the JSON output, each of the form `stage.cause`."""
 
     CONTROLLER_CHILD_FAILED: Final = "controller.childFailed"
     CONTROLLER_CIRCLE: Final = "controller.circle"

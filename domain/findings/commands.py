@@ -17,7 +17,7 @@ def kubectl(*words: str, namespace: str = "") -> str:
 
 
 def kubectl_on_object(verb: str, ref: Ref, *options: str, group: str = "") -> str:
-    """A command about one object: `kubectl label node n1 zone=a`."""
+    """Return the text of a kubectl command on one object, such as `kubectl label node n1 zone=a`."""
     kind = ".".join(filter(None, (ref.kind.lower(), group)))
     return kubectl(verb, kind, ref.name, *options, namespace=ref.namespace)
 
@@ -32,7 +32,10 @@ def kubectl_patch(ref: Ref, patch: Mapping[str, Any], *, group: str = "") -> str
 
 
 def kubectl_set_field(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
-    """Return the command that sets the field at `path`, or removes it for None. In a list, it must exist."""
+    """Return a `kubectl patch` command that sets one field, or removes it if `value` is None.
+
+    If the path leads through a list index, the field must already exist.
+    """
     if any(isinstance(step, int) for step in path):
         step = {"op": "remove"} if value is None else {"op": "replace", "value": value}
         return kubectl_on_object(
@@ -52,7 +55,7 @@ def kubectl_set_field(ref: Ref, path: Sequence[str | int], value: object, *, gro
 def kubectl_replace_fields(
     ref: Ref, values: Mapping[tuple[str | int, ...], object], *, group: str = ""
 ) -> str:
-    """Return the command that replaces several existing fields at once. `values` are by path."""
+    """Return a `kubectl patch` command that replaces existing fields, given as a map of path to value."""
     steps = [{"op": "replace", "path": _json_pointer(path), "value": value} for path, value in values.items()]
     return kubectl_on_object("patch", ref, "--type=json", "-p", _compact_json(steps), group=group)
 

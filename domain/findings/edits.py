@@ -15,21 +15,20 @@ Rewrite: TypeAlias = Callable[[Manifest], object]
 
 
 class PutObject(msgspec.Struct, frozen=True):
-    """Create an object, or replace it by its whole manifest."""
+    """An edit that creates an object from a manifest, or replaces the existing one."""
 
     manifest: Manifest
 
 
 class DeleteObject(msgspec.Struct, frozen=True):
-    """Delete the object `key` of a kind, as a user does."""
+    """An edit that deletes an object, as a user would."""
 
     kind: str
     key: str
 
 
 class ChangeObject(msgspec.Struct, frozen=True):
-    """Replace the object `key` of a kind after `rewrite` has changed it. With another name it is a new
-    object."""
+    """An edit that modifies an object's manifest with a callback. Changing the name creates a new object."""
 
     kind: str
     key: str
@@ -37,10 +36,10 @@ class ChangeObject(msgspec.Struct, frozen=True):
 
 
 class RecreateObjects(msgspec.Struct, frozen=True):
-    """Delete Pods, then `others` from the last to the first, and create all of them again.
+    """An edit that deletes Pods and related objects, and recreates them with modified manifests.
 
-    Pods are given by key, groups and claims by kind and key. Each is created as its user created it, changed
-    by `rewrite`.
+    `pods` are Pod keys. `others` are the (kind, key) of groups and claims, deleted after the Pods in reverse
+    order. `rewrite` is applied to each manifest as its user submitted it.
     """
 
     pods: tuple[str, ...]
@@ -49,7 +48,7 @@ class RecreateObjects(msgspec.Struct, frozen=True):
 
 
 class Configure(msgspec.Struct, frozen=True):
-    """Configure the scheduler by a whole KubeSchedulerConfiguration."""
+    """An edit that replaces the scheduler's KubeSchedulerConfiguration."""
 
     document: Manifest
 

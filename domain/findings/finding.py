@@ -62,7 +62,7 @@ class Topic(enum.StrEnum):
 
 
 class Quoted(msgspec.Struct, frozen=True, kw_only=True):
-    """A message of the program `by`, first reported at `since` and last at `last`, in microseconds."""
+    """A message from the component named `by`, with its first and last report time in microseconds."""
 
     by: str
     reason: str
@@ -98,20 +98,21 @@ WAIT_FOR_JOBS: Final = "waitForJobs"
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
-    """A change that may start the job: an instruction in the imperative, and the `edits` that make it.
+    """A suggested change that may let a job start: an instruction, and the `edits` that carry it out.
 
-    A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster,
-    for this job alone; without `edits` it cannot be tested. With `then_waits`, all that `remains` passes when
-    running jobs end. `rivals` are the waiting jobs that can take the room first, and `caveat` says so.
+    A check proposes it, and it is tested on a copy of the cluster, for this job alone; that needs `edits`.
+    The test sets `proved`, `remains` (what still blocks the job) and `evicts`. `then_waits` means that the
+    remaining blockers clear when running jobs end. `rivals` are waiting jobs that could take the room first,
+    and `caveat` warns of them.
 
-    `before` and `after` are the value that changes, and `for_job` is a number of new nodes. By `free_by`, in
-    microseconds, the jobs to wait for must have ended. `commands` are for a shell, and are never run. `loses`
-    are the other jobs that it stops, `gains` the waiting jobs that start, too.
+    `before` and `after` are the old and new value, and `for_job` is a number of new nodes. `free_by` is the
+    time, in microseconds, by which the jobs to wait for must have ended. `commands` are shell commands, which
+    are never run. `loses` are the other jobs that it stops, and `gains` the other waiting jobs that it
+    starts.
 
-    With `stops_no_work`, it only removes Pods that do no work: a deadlock, a leftover, or a Pod of the job
-    that differs from its template. It `is_exact_repair` if it changes just the value that decides. It
-    `doubles_domain` if it adds as many nodes to a rack or zone as the largest one has. With `is_detail`, the
-    default answer leaves it out.
+    `stops_no_work` means that it removes only idle Pods: deadlocked, left over, or differing from the job's
+    template. `is_exact_repair` means that it changes only the deciding value. `doubles_domain` means that it
+    adds as many nodes to a rack or zone as the largest one has. `is_detail` hides it from the default answer.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -156,7 +157,7 @@ class Coded:
 
     @property
     def is_about_unread(self) -> bool:
-        """Whether it only says which kinds the checks of its stage lack."""
+        """Whether the finding only reports that some kinds of objects were not read."""
         return self.code.endswith(NOT_READ)
 
     @property
@@ -167,7 +168,7 @@ class Coded:
 
     @property
     def is_blocking(self) -> bool:
-        """Whether it keeps the job from starting now."""
+        """Whether the finding prevents the job from starting now."""
         return self.status in (Effect.BLOCKS, Effect.WAITS)
 
 
@@ -175,8 +176,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """One reason why a job has not started. Its stable `code` has an entry in docs/causes.md.
 
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
-    fact each. `objects` are the objects that it concerns, besides those in the clauses. `agrees` is whether
-    ganger finds the same cause as the program which `said` something; None if either of them cannot tell.
+    fact each. `objects` are the objects that it concerns, besides those in the clauses. `said` quotes a
+    Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
 
     `is_used_by_others` is whether other jobs may use what this job lacks, so that their end may be enough. It
@@ -213,7 +214,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def sentence(self) -> Phrase:
-        """`summary` and `clauses` in one line. A clause that ends with a colon goes on in the next."""
+        """The summary and the clauses joined into one sentence. No `;` follows a clause ending in `:`."""
         words, gap = list(self.summary), ": " if self.summary else ""
         for clause in self.clauses:
             words += (gap, *clause)
@@ -221,7 +222,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return tuple(words)
 
     def with_clauses_after_first(self, more: Iterable[Phrase]) -> "Finding":
-        """This finding with `more` after its first fact, since a short answer cuts the last clauses."""
+        """Return a copy with extra clauses after the first fact, where short output will not cut them."""
         place = 2 if self.clauses and _ends_with_colon(self.clauses[0]) else 1
         return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
 
@@ -231,7 +232,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def needs_change(self) -> bool:
-        """True if the job cannot pass this cause, now or later, unless something changes."""
+        """Whether this cause blocks the job, now or at a later stage, until something is changed."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
 
     @property
@@ -241,7 +242,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def is_about_capacity(self) -> bool:
-        """Whether it is about the nodes or the quota for the job, and not about a rule for each Pod."""
+        """Whether the finding concerns nodes or quota, rather than a rule that applies to each Pod."""
         is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
         return is_of_nodes or self.code in BEFORE_NODES_CODES
 

@@ -18,7 +18,7 @@ from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 
 
 class Harm(enum.IntEnum):
-    """The cost of a remedy, the least first."""
+    """How disruptive a remedy is, from least to most."""
 
     AS_MEANT = enum.auto()
     """A misspelt value is corrected, so the job becomes what its user meant."""
@@ -57,7 +57,10 @@ SHRINKING_KINDS: Final = frozenset(("lowerMinimum", "lowerRequest"))
 
 
 def harm_of(remedy: Remedy) -> Harm:
-    """The worst that `remedy` does besides stopping Pods. The kinds of a combined one are joined by `+`."""
+    """Return how disruptive a remedy is, not counting the Pods that it stops.
+
+    A combined remedy, whose kinds are joined by `+`, counts as its worst part.
+    """
     kinds = set(remedy.kind.split("+"))
     harm = max((_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds), default=Harm.NOTHING)
     if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
@@ -67,10 +70,11 @@ def harm_of(remedy: Remedy) -> Harm:
 
 
 def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = frozenset()) -> list[Remedy]:
-    """Return the remedies of all `findings` in their order, with `is_detail` set. The sort is stable.
+    """Return the remedies of all findings, best first, and mark those hidden by default (`is_detail`).
 
-    `fitting` are those of the `SHRINKING_KINDS` that repair the job, since it exceeds the largest node, the
-    cluster or its whole quota. The other kinds only fit it into what happens to be free.
+    The sort is stable. `fitting` names the `SHRINKING_KINDS` that are real fixes, because the job exceeds the
+    largest node, the cluster or its whole quota. Other shrinking only fits the job into what is free right
+    now.
     """
     remedies = []
     can_wait = any(each.kind == WAIT_FOR_JOBS for finding in findings for each in finding.remedies)

@@ -11,9 +11,9 @@ _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
 
 def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
-    """Sort `findings`: the gravest first, causes before their results, and otherwise in their order.
+    """Sort findings so that the main reason is first: by severity, then causes before their effects.
 
-    The first is the headline. `results_from` and `repeats` retain only the codes that are among them.
+    The sort is stable. Codes of absent findings are dropped from `results_from` and `repeats`.
     """
     every = list(findings)
     related = (_prune_cause_and_repeat_codes(finding, every) for finding in every)

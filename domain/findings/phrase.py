@@ -43,7 +43,7 @@ class Ref(msgspec.Struct, frozen=True, order=True):
 
 
 class Private(msgspec.Struct, frozen=True):
-    """A `text` that is shown only to a reader who may see the object `about`. Others get `otherwise`."""
+    """Text shown only to readers who may see a certain object, with a fallback text for all others."""
 
     about: Ref
     text: str
@@ -51,7 +51,7 @@ class Private(msgspec.Struct, frozen=True):
 
 
 class RefList(msgspec.Struct, frozen=True):
-    """Objects by their kinds and keys: `Pods ml/a, ml/b and PodGroup ml/g`. Hidden ones are only counted."""
+    """A list of objects in a message: `Pods ml/a, ml/b and PodGroup ml/g`. Hidden ones are only counted."""
 
     refs: tuple[Ref, ...]
 
@@ -69,14 +69,14 @@ def always_visible(subject: str) -> bool:
 
 
 class Audience(NamedTuple):
-    """The reader of a phrase: the `namespace` that was asked about, and the subjects that it `sees`."""
+    """The reader of a message: the namespace they asked about, and a test of which objects they may see."""
 
     namespace: str = ""
     sees: Callable[[str], bool] = always_visible
 
     @classmethod
     def for_tenant(cls, namespace: str) -> "Audience":
-        """Return a reader of one namespace, and of the cluster-wide objects that reveal no other."""
+        """Return a reader who sees one namespace, and the cluster-wide objects that reveal no other one."""
 
         def is_visible(subject: str) -> bool:
             ref = Ref.parse(subject)
@@ -123,12 +123,12 @@ def _describe_in_other_namespace(kind: str, count: int) -> str:
 
 
 def phrase(*words: str | Phrase) -> Phrase:
-    """Concatenate strings and phrases into one phrase. Plugins of other packages give plain strings."""
+    """Concatenate strings and phrases into one phrase. Third-party plugins supply plain strings."""
     return tuple(part for each in words for part in ((each,) if isinstance(each, str) else each))
 
 
 def refs_in(phrases: Iterable[Phrase]) -> Iterator[Ref]:
-    """The objects that `phrases` name, in order. They can repeat."""
+    """Yield the object references in the phrases, in order, including duplicates."""
     return (part for phrase in phrases for part in phrase if isinstance(part, Ref))
 
 
@@ -137,7 +137,7 @@ def join_phrases(phrases: Iterable[Phrase], gap: str = ", ") -> Phrase:
 
 
 def join_first_few(phrases: Iterable[Phrase]) -> Phrase:
-    """The first few of `phrases`, and how many more there are."""
+    """Join the first few phrases with commas, and append `and N more` if some are left out."""
     every = list(phrases)
     more = (f" and {len(every) - MAX_SHOWN} more",) if len(every) > MAX_SHOWN else ()
     return (*join_phrases(every[:MAX_SHOWN]), *more)

@@ -57,21 +57,25 @@ _VIRTUAL: Final = re.compile(r"(?<![a-z])([sv](gpu|npu)|shared|koordinator)(?![a
 
 
 class Share(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The ratio of a resource to physical GPUs: `units` of it are `cards`. Unless `known`, a guess."""
+    """The conversion from a resource to physical GPUs: `units` of the resource equal `cards` GPUs.
+
+    `known` is False if the ratio is a guess.
+    """
 
     cards: int = 1
     units: int = 1
     known: bool = True
 
     def to_gpus(self, amount: int) -> Gpus:
-        """Convert `amount` to GPUs, rounded down, so that the Pods of a node never have more than it."""
+        """Convert a resource amount to GPUs, rounded down so that Pods never exceed their node's total."""
         return amount * self.cards * CARD // self.units
 
 
 class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
-    """The GPUs of a node. If unknown, `model` is empty, and `memory_mib`, that of one card, is 0.
+    """A node's GPUs: their total, their model (empty if unknown) and memory per card (0 if unknown).
 
-    `offers` are the amounts of its resources for GPUs, and `shares` what each is of a card. Both are sorted.
+    `offers` has the allocatable amount of each GPU resource, and `shares` the fraction of a card per unit.
+    Both are sorted by resource.
     """
 
     total: Gpus = 0
@@ -81,11 +85,11 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
     memory_mib: int = 0
 
     def share_of_resource(self, resource: str, named: tuple[str, ...] = ()) -> Share:
-        """Return the share of a card that `resource` is. If the node lacks it, its name alone decides."""
+        """Return the fraction of a card per unit of a resource; from its name if the node lacks it."""
         return dict(self.shares).get(resource) or _card_share_of_resource(resource, {}, {}, named)
 
     def gpus_by_resource(self) -> dict[str, Gpus]:
-        """Return the GPUs of each resource if several stand for different GPUs, as with MIG; else {}."""
+        """Return the GPUs per resource if the node splits them among several, as with MIG; else {}."""
         shares = dict(self.shares)
         gpus = {name: shares[name].to_gpus(amount) for name, amount in self.offers if name in shares}
         gpus = {name: each for name, each in gpus.items() if each}
@@ -124,7 +128,7 @@ def filter_gpu_resources(
 def node_cards(
     labels: Mapping[str, str], allocatable: Mapping[str, Amount], named: tuple[str, ...] = ()
 ) -> Cards:
-    """The GPUs that device plugins offer on a node. `named` is the setting `gpuResources`."""
+    """Return a node's device-plugin GPUs. `named` lists extra GPU resources, from `gpuResources`."""
     offers = dict(filter_gpu_resources(allocatable.items(), named))
     shares = {name: _card_share_of_resource(name, labels, offers, named) for name in offers}
     gpus = {name: shares[name].to_gpus(amount) for name, amount in offers.items()}
@@ -140,7 +144,7 @@ def node_cards(
 
 
 def gpu_model_of(labels: Mapping[str, str]) -> str:
-    """Return the model of a node's cards, however they are divided; empty if no label has it."""
+    """Return the GPU model in a node's labels, without a MIG or sharing suffix; empty if there is none."""
     of_slices = sorted(
         key for key in labels if key.startswith("nvidia.com/mig-") and key.endswith(".product")
     )
@@ -148,7 +152,7 @@ def gpu_model_of(labels: Mapping[str, str]) -> str:
 
 
 def card_share_of_mig_profile(text: str, model: str = "") -> Share | None:
-    """The share of the compute slices that a MIG profile in `text`, such as `3g.40gb`, has; else None."""
+    """Return the fraction of a GPU for a MIG profile such as `3g.40gb`; None if the text has no profile."""
     if (found := _PROFILE.search(text)) is None:
         return None
     slices, profile = int(found[1] or found[3]), found[2]
@@ -175,7 +179,7 @@ def _card_share_of_resource(
 
 
 def _card_share_of_device(resource: str, labels: Mapping[str, str]) -> Share:
-    """Return the share of a card that one device is. A node can offer parts under a whole GPU's name."""
+    """Return the fraction of a GPU that one device is. Even `nvidia.com/gpu` may be only a partition."""
     model, name = gpu_model_of(labels), resource
     if resource == _NVIDIA:
         name = labels.get(_GKE_PROFILE) or labels.get(_PRODUCT, "")
@@ -187,7 +191,7 @@ def _card_share_of_device(resource: str, labels: Mapping[str, str]) -> Share:
 
 
 def _time_slicing_replicas(resource: str, labels: Mapping[str, str], offered: int) -> int:
-    """Return how many Pods share one device: by its label, or else by the offered units per device."""
+    """Return how many Pods can share one device: from the replicas label, else units per device."""
     labelled = max(_int_label(labels, f"{resource}.replicas"), _int_label(labels, _GKE_REPLICAS))
     devices = _int_label(labels, f"{resource}.count")
     return max(labelled if labelled > 1 or not devices else -(-offered // devices), 1)
@@ -198,9 +202,9 @@ def _int_label(labels: Mapping[str, str], key: str) -> int:
 
 
 class GpuNeed(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
-    """The requirements of a Pod for a node with GPUs. `amounts` are as `Cards.offers`.
+    """What a Pod requires of a GPU node: GPU resources, node selector, node affinity and tolerations.
 
-    `tolerations` are None for a Pod that is not admitted yet: Kueue and the API server can still add some.
+    `tolerations` is None until the Pod is admitted, since Kueue and the API server can still add some.
     """
 
     amounts: tuple[tuple[str, int], ...] = ()
@@ -224,7 +228,7 @@ class GpuNeed(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash
         )
 
     def label_keys(self) -> Iterator[str]:
-        """Yield the keys of all labels that `is_met_by` reads."""
+        """Yield the node label keys in the Pod's node selector and required node affinity."""
         yield from (key for key, _ in self.node_selector)
         yield from (each.key for term in self.required or () for each in term.labels)
 

@@ -55,7 +55,10 @@ _MAX_CACHED: Final = 4096
 
 
 class GpuDevice(NamedTuple):
-    """A DRA device with its shares (`parts`) of each card. If they are not `known`, it counts as one card."""
+    """A DRA device that is a GPU or part of one. `parts` has its fraction of each physical card.
+
+    If the fraction is not known (`known` is False), the device counts as one card.
+    """
 
     device: PublishedDevice
     parts: Mapping[Hashable, Gpus]
@@ -67,7 +70,7 @@ class GpuDevice(NamedTuple):
         return sum(self.parts.values())
 
     def allocated_gpus(self, result: AllocatedDevice) -> Gpus:
-        """Return the GPUs that a claim has of this device. A share consumes a part of its capacity."""
+        """Return the GPUs that an allocation takes of this device; pro rata if the device is shared."""
         capacity = self.device.manifest.get("capacity") or {}
         used = (
             parse_quantity(amount) / whole
@@ -78,10 +81,11 @@ class GpuDevice(NamedTuple):
 
 
 def to_gpu_device(pool: DevicePool, device: PublishedDevice) -> GpuDevice:
-    """Find the cards that `device` is on: one for each counter set, or else by its PCI address.
+    """Determine which physical cards a DRA device is on, and its fraction of each.
 
-    Of the counters that a partition consumes, the least used one counts: others, such as that of one memory
-    slice, are taken whole by a small partition.
+    A card is identified by its counter set, or else by its PCI address. A partition's fraction is the
+    smallest that it consumes of any counter, since even a small partition uses up some counters, such as a
+    memory slice.
     """
     model, profile = (
         _first_attribute_value(device, _MODEL_ATTRIBUTES),
@@ -99,7 +103,7 @@ def to_gpu_device(pool: DevicePool, device: PublishedDevice) -> GpuDevice:
 
 
 def count_device_gpus(devices: Iterable[GpuDevice]) -> Gpus:
-    """Count the GPUs of the devices of one node. A card counts once, however it is offered."""
+    """Count the GPUs behind one node's DRA devices. A card offered as several devices counts once."""
     by_card: Counter[Hashable] = Counter()
     for each in devices:
         by_card.update(each.parts)
@@ -111,9 +115,10 @@ def _first_attribute_value(device: PublishedDevice, names: Iterable[str]) -> str
 
 
 class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):
-    """The GPUs of a Pod: its `own`, and `shared` ones by the key of a claim that other Pods can use too.
+    """A Pod's GPUs: exclusive ones (`own`), and ones from claims shared with other Pods (`shared`).
 
-    `model` is empty without a node. `unknown` names the resources whose share of a card is a guess.
+    `model` is empty if the Pod has no node. `unknown` names the resources whose fraction of a card is a
+    guess.
     """
 
     own: Gpus = 0
@@ -136,7 +141,7 @@ def total_gpus(pods: Iterable[tuple[int, PodGpus]]) -> Gpus:
 
 
 class GpuCounts:
-    """Counts GPUs, with a cache for each node. If the nodes of `state` change, call `invalidate`."""
+    """Counts the GPUs of nodes and Pods, with a cache per node. Call `invalidate` when nodes change."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -148,7 +153,7 @@ class GpuCounts:
         self._requested: dict[tuple[RequestFacts, str | None], Gpus] = {}
 
     def invalidate(self, nodes: Iterable[str]) -> None:
-        """Drop the caches of `nodes`, after they, their devices, DeviceClasses or `gpuResources` changed."""
+        """Drop these nodes' cached counts. Call it if nodes, devices, classes or `gpuResources` change."""
         for node in nodes:
             self._cards.pop(node, None)
             self._devices.pop(node, None)
@@ -157,7 +162,7 @@ class GpuCounts:
         self._plain, self._requested = {}, {}
 
     def of_node(self, node: str) -> Cards:
-        """Return the GPUs of a node. A device plugin and a DRA driver on one node offer the same cards."""
+        """Return a node's GPUs. Cards offered by both a device plugin and a DRA driver count once."""
         if (cards := self._cards.get(node)) is not None:
             return cards
         if node not in self._state.node_records:
@@ -179,9 +184,10 @@ class GpuCounts:
         return cards
 
     def of_pod(self, pod: Pod, fraction: GpuFraction | None = None) -> PodGpus:
-        """Return the GPUs of `pod`.
+        """Return the GPUs that a Pod requests or has been allocated.
 
-        `fraction` is from its annotations, if it `scheduler_allows_fractions`.
+        `fraction` is the partial GPU that its KAI annotations ask for. It is ignored for kube-scheduler's
+        Pods.
         """
         spec = pod.spec
         if not (spec.extended or spec.entries or fraction) or is_kai_reservation_pod(pod):
@@ -205,7 +211,7 @@ class GpuCounts:
         return self.of_spec(namespace, spec, parse_gpu_fraction(annotations))
 
     def of_spec(self, namespace: str, spec: SchedulingSpec, fraction: GpuFraction | None = None) -> PodGpus:
-        """Return the GPUs of one Pod with a parsed `spec`, as `of_template` does."""
+        """Return the GPUs that one not yet created Pod with this parsed spec would request."""
         found = self._gpus_without_claims(spec, None, fraction, is_admitted=False)
         if not spec.entries:
             return found
@@ -249,7 +255,7 @@ class GpuCounts:
         return gpus
 
     def _configured_gpu_resources(self, spec: SchedulingSpec) -> tuple[str, ...]:
-        """The resources that are GPUs whatever their names: by `gpuResources`, or by their DeviceClass."""
+        """Return the resources that count as GPUs due to the `gpuResources` setting or their DeviceClass."""
         named, devices = self._state.gpu_claims.named, self._state.devices
         if not devices.classes:
             return named
@@ -276,7 +282,7 @@ class GpuCounts:
         return replace(max(counted, key=lambda each: each.own), model="")
 
     def _resources_with_varying_share(self) -> set[str]:
-        """Return at least the resources whose share of a card depends on the node."""
+        """Return the resources whose fraction of a card depends on the node. It may include stale ones."""
         nodes = self._state.node_records if self._unchecked is None else self._unchecked
         shares = {each for node in nodes for each in self.of_node(node).shares}
         self._divided.update(name for name, share in shares if share != ANY_NODE.share_of_resource(name))
@@ -300,7 +306,7 @@ class GpuCounts:
         names: Mapping[str, str | None],
         shared_by: Mapping[str, str],
     ) -> PodGpus:
-        """Add the GPUs of the claims in `names`, by entry. A missing claim counts by its template."""
+        """Add the GPUs of a Pod's ResourceClaims to `base`. For a missing claim, its template is used."""
         objects, need = self._state.devices, base.need or GpuNeed()
         own_gpus, model, shared, amounts = base.own, base.model, dict[str, Gpus](), dict(need.amounts)
         for entry in spec.entries:
@@ -332,7 +338,7 @@ class GpuCounts:
     def _allocated_gpus_and_model(
         self, claim: ResourceClaimFacts | None, node: str | None
     ) -> tuple[Gpus, str] | None:
-        """The GPUs of a claim, and their model. None unless `node` is known to have some of its devices."""
+        """Return a claim's allocated GPUs and their model; None if none is known to be on the node."""
         if claim is None or node is None:
             return None
         known = {each.device.id: each for each in self._gpu_devices_on(node)}
@@ -343,11 +349,15 @@ class GpuCounts:
         return gpus, results[0][0].model
 
     def _gpus_requested_by_claim(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
-        """Sum the GPUs that a claim requests. Of alternatives, the first counts."""
+        """Sum the GPUs that a claim requests. For `firstAvailable`, only the first alternative counts."""
         return sum(self._gpus_of_request(first, node) for first, *_ in asked.requests) if asked else 0
 
     def _gpus_of_request(self, request: RequestFacts, node: str | None) -> Gpus:
-        """Count by the devices of `node`, else of the first node that has some, else in whole cards."""
+        """Return the GPUs that one device request of a claim asks for.
+
+        The size of a device is taken from `node`, or without a node from the first that has a matching
+        device. If none matches, each device of a GPU class counts as a whole card.
+        """
         if (gpus := self._requested.get((request, node))) is not None:
             return gpus
         state = self._state
@@ -371,7 +381,7 @@ class GpuCounts:
         return gpus
 
     def _gpu_devices_on(self, node: str) -> list[GpuDevice]:
-        """The GPUs that ResourceSlices give to `node` alone: by the name of their driver, or of a class."""
+        """Return a node's local DRA devices that are GPUs, judging by their driver or DeviceClass."""
         objects = self._state.devices
         if not objects.classes:
             return []

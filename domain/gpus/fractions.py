@@ -28,14 +28,17 @@ _NUMBER: Final = re.compile(r"[01]?\.[0-9]{1,20}|1")
 
 
 class GpuFraction(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A Pod's request for part of each of `devices` GPUs: a `part` in 1/CARD, or else `memory_mib`."""
+    """A Pod's request to KAI for a part of a GPU, as a fraction or as an amount of memory.
+
+    `part` is in units of 1/CARD. `devices` is the number of GPUs of which it wants such a part.
+    """
 
     part: int = 0
     memory_mib: int = 0
     devices: int = 1
 
     def share_of(self, cards: Cards) -> Share:
-        """Return the share of one device. If the memory of the cards is unknown, it is a whole one."""
+        """Return the requested fraction of one GPU; a whole GPU if it depends on an unknown memory size."""
         if self.part:
             return Share(self.part, CARD)
         if not cards.memory_mib:
@@ -54,12 +57,15 @@ def parse_gpu_fraction(annotations: Mapping[str, object] | None) -> GpuFraction 
 
 
 def scheduler_allows_fractions(spec: SchedulingSpec) -> bool:
-    """Return True unless the Pod is for kube-scheduler, which ignores these annotations."""
+    """Return True unless the Pod uses the default scheduler, which ignores KAI's GPU annotations."""
     return spec.scheduler != DEFAULT_SCHEDULER
 
 
 def is_kai_reservation_pod(pod: Pod) -> bool:
-    """Return True if `pod` only reserves a card for fractions. A tenant cannot choose its namespace."""
+    """Return True for a placeholder Pod with which KAI reserves a GPU for fractional Pods.
+
+    It is recognized by its namespace too, which a tenant cannot choose.
+    """
     return has_kai_reservation_marks(pod.key, pod.labels)
 
 

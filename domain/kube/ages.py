@@ -32,9 +32,7 @@ def format_duration(microseconds: int) -> str:
 
 
 def format_two_units(microseconds: int) -> str:
-    """Return a length of time in its two largest units, such as `9d19h`, where `format_duration` gives
-    `9d`.
-    """
+    """Format a duration in its two largest units, such as `9d19h`."""
     seconds = max(microseconds // SECOND, 0)
     for (unit, name), smaller in pairwise(((_DAY, "d"), (_HOUR, "h"), (_MINUTE, "m"), (1, "s"))):
         if seconds >= unit:
@@ -57,7 +55,7 @@ def format_seconds(seconds: float) -> str:
 
 
 def format_age(since: str | None, now: int) -> str:
-    """The time from the RFC 3339 moment `since` to `now` (microseconds); `<unknown>` if there is none."""
+    """Format the time since an RFC 3339 timestamp as a kubectl age; `<unknown>` without a timestamp."""
     return "<unknown>" if since is None else format_duration(now - parse_rfc3339(since))
 
 

@@ -35,7 +35,7 @@ class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=Tru
     def group_name(self) -> str:
         """The name of its PodGroup: `train.workers`, or with a replica key `train.workers.0`.
 
-        Only the name of a Workload can have dots. Then a digest makes the names of two triples differ.
+        If the Workload's name has dots or the result is too long, a hash is appended to make it unique.
         """
         parts = (self.name, self.pod_group, self.pod_group_replica_key)
         name = ".".join(filter(None, parts))
@@ -46,13 +46,13 @@ class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=Tru
 
 
 def alpha_version_of(annotations: Mapping[str, str] | None) -> str | None:
-    """The alpha version in which the object with these annotations was written; None if in none."""
+    """Return the alpha API version in which an object was submitted, from its annotations, or None."""
     version = (annotations or {}).get(VERSION_ANNOTATION)
     return version if version in ALPHA_VERSIONS else None
 
 
 def group_from_template(workload: Mapping[str, Any], name: str, template: str) -> dict[str, Any] | None:
-    """The PodGroup `name`, made of a `template` of a stored Workload; None if that defines no such gang."""
+    """Build a PodGroup manifest from a v1alpha1 Workload's template; None if there is no such template."""
     metadata = workload["metadata"]
     templates = workload.get("spec", {}).get("podGroupTemplates", ())
     found = next((each for each in templates if each.get("name") == template), None)
@@ -76,7 +76,7 @@ def group_from_template(workload: Mapping[str, Any], name: str, template: str) -
 def to_stored_version(kind: Kind, version: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
     """Convert `manifest` from the API `version` to the version that ganger stores.
 
-    A value of the wrong type stays, so that the check of types names it. Raises BadRequest.
+    Values of the wrong type are left as they are, for validation to report. Raises BadRequest.
     """
     if version not in kind.converted:
         return manifest

@@ -26,13 +26,19 @@ _PART: Final = _whole_word_pattern(f"(?:[a-z]?gpu|neuron)?(?:{_PARTS})")
 
 @lru_cache(maxsize=1024)
 def is_accelerator(resource: str) -> bool:
-    """Whether `resource` is a GPU or the like, or a part of one. `smarter-devices/uinput` is no NPU."""
+    """Whether a resource's name denotes a GPU, TPU or similar device, or its memory or cores.
+
+    Only whole words match, so the `npu` in `smarter-devices/uinput` does not.
+    """
     return _ACCELERATOR.search(resource.lower()) is not None
 
 
 @lru_cache(maxsize=1024)
 def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
-    """Whether `resource` counts devices, unlike `nvidia.com/gpumem`, or is `named` by `gpuResources`."""
+    """Whether a resource counts GPU devices, rather than their memory or cores (`nvidia.com/gpumem`).
+
+    The resources in `named`, from the `gpuResources` setting, always do.
+    """
     name = resource.rpartition("/")[2].lower()
     return resource in named or (is_accelerator(resource) and _PART.search(name) is None)
 

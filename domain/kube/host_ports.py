@@ -16,7 +16,7 @@ class HostPort(msgspec.Struct, frozen=True, gc=False, array_like=True, order=Tru
 
 
 def ports_conflict(ports: Iterable[HostPort], others: Sequence[HostPort]) -> bool:
-    """Whether `ports` and `others` have the same port and protocol on the same address."""
+    """Whether two lists of host ports share a port and protocol on the same or a wildcard address."""
     return any(
         (one.protocol, one.port) == (other.protocol, other.port)
         and (one.address == other.address or ANY_ADDRESS in (one.address, other.address))
@@ -26,7 +26,7 @@ def ports_conflict(ports: Iterable[HostPort], others: Sequence[HostPort]) -> boo
 
 
 class HostPorts:
-    """The ports in use on each node, with their number of Pods: another scheduler may bind two to one."""
+    """Counts the Pods that use each host port of each node. Another scheduler may bind two to one port."""
 
     def __init__(self) -> None:
         self._takers: dict[tuple[str, int], dict[tuple[str, str], int]] = {}

@@ -10,7 +10,7 @@ _RANGE: Final = re.compile(r"([0-9]{1,10})(?:-([0-9]{1,10}))?")
 
 
 def count_indexes(text: str) -> int | None:
-    """Count the indexes that `text` lists; None if it is no such list."""
+    """Count the Job indexes in a list such as `1,3-5`; None if the text is malformed."""
     count = 0
     for each in filter(None, text.split(",")):
         if (found := _RANGE.fullmatch(each)) is None:

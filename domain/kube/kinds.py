@@ -13,10 +13,10 @@ RESOURCE = "resource.k8s.io"
 
 
 class Kind(msgspec.Struct, frozen=True, kw_only=True):
-    """A kind of object. `versions` begins with the one in which its objects are stored.
+    """A Kubernetes resource type, with its API group, versions and names.
 
-    `group` is empty for the core API; `short` are the abbreviations of kubectl. `converted` are versions
-    that are read too, but not served.
+    The first of `versions` is the storage version. `converted` are versions that are accepted but not served.
+    `group` is empty for the core API, and `short` has kubectl's short names.
     """
 
     name: str
@@ -176,12 +176,12 @@ _BY_GROUP_VERSION = {
 
 
 def find_kind(text: str) -> Kind | None:
-    """The kind that `text` means: singular, plural or short, in any case; None for an unknown one."""
+    """Look up a kind by its singular, plural or short name, ignoring case; None if it is unknown."""
     return _BY_NAME.get(text.lower())
 
 
 def kind_named(text: str) -> Kind:
-    """The kind that `text` means: singular, plural or short, in any case. Raises NotFound."""
+    """Look up a kind by its singular, plural or short name, ignoring case. Raises NotFound."""
     kind = _BY_NAME.get(text.lower())
     if kind is None:
         raise _unknown_kind_error(text, KINDS)

@@ -16,14 +16,14 @@ _LOOK_ALIKE: Final = str.maketrans("oli", "011")
 
 
 class LabelDifference(NamedTuple):
-    """How the `nearest` nodes differ from a Pod's selector: requirements `met` and `lacked`."""
+    """The nodes that come closest to a Pod's selector, and the requirements that they meet and fail."""
 
     lacked: tuple[Requirement, ...]
     met: tuple[Requirement, ...]
     nearest: Sequence[NodeFacts]
 
     def correct_typo(self, wanted: Requirement) -> Requirement | None:
-        """`wanted` with the value or key of the nearest nodes, if it looks like a misspelling of that."""
+        """Return the requirement with a likely typo corrected from the closest nodes' labels, or None."""
         if wanted.operator != "In":
             return None
         if values := {node.labels[wanted.key] for node in self.nearest if wanted.key in node.labels}:
@@ -35,7 +35,10 @@ class LabelDifference(NamedTuple):
 
 
 def find_unmet_node_labels(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDifference | None:
-    """Find the fewest requirements that exclude `shape` from all `nodes`; None if labels alone do not."""
+    """Find the nodes closest to a Pod's node selector and affinity, and the requirements that they fail.
+
+    Returns None if some node has all required labels, or if there are no nodes.
+    """
     selector = tuple(equals_requirement(key, value) for key, value in shape.node_selector)
     terms = [term.labels for term in shape.required or () if term.labels or term.fields] or [()]
     keys = sorted({one.key for term in (selector, *terms) for one in term})
@@ -56,7 +59,11 @@ def find_unmet_node_labels(shape: PodShape, nodes: Iterable[NodeFacts]) -> Label
 
 
 def _is_typo(written: str, real: str) -> bool:
-    """Compare the words that differ: `us-east-1a` is no typo of `us-west-1a`, nor `node-12` of `node-13`."""
+    """Return True if one label text looks like a misspelling of another.
+
+    Only the differing words are compared: `us-east-1a` is no typo of `us-west-1a`, nor `node-12` of
+    `node-13`.
+    """
     ours, theirs = (_WORDS.findall(each.lower()) for each in (written, real))
     if "".join(ours).translate(_LOOK_ALIKE) == "".join(theirs).translate(_LOOK_ALIKE):
         return True

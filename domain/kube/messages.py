@@ -41,7 +41,7 @@ def pod_preempts_text(node: str, victims: int) -> str:
 
 
 def preempted_by_text(kind: str, uid: str, node: str) -> str:
-    """The Event on a victim. `node` is that of the preemptor, or the word `cluster` if this is a group."""
+    """Return the Event message for a preempted Pod. `node` is the preemptor's, or `cluster` for a group."""
     return f"Preempted by {kind} {uid} on node {node}"
 
 
@@ -50,22 +50,22 @@ def pod_assigned_text(pod: str, node: str) -> str:
 
 
 def pod_skipped_text(pod: str) -> str:
-    """The Event on a group member that is being deleted and was not tried."""
+    """Return the Event message for a group member that was skipped because it is being deleted."""
     return f"skip schedule deleting pod: {pod}"
 
 
 def victim_disruption_text(scheduler: str, kind: str) -> str:
-    """The message on a victim; `kind` is that of the preemptor, in lower case."""
+    """Return the DisruptionTarget message for a preempted Pod. `kind` is the preemptor's, in lower case."""
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
 
 
 def gang_released_text(scheduler: str) -> str:
-    """The message on a member of a gang that is released. kube-scheduler has no such rule."""
+    """Return the message for a Pod evicted because its gang stays below its minimum (ganger only)."""
     return f"{scheduler}: releasing a gang that stays below its minimum, since another can use its room"
 
 
 def min_count_unmet_text(minimum: int, scheduled: int, remaining: int) -> str:
-    """Return the text for a failed quorum check, which the `remaining` members cannot change."""
+    """Return kube-scheduler's message for a PodGroup that can no longer reach its `minCount`."""
     return f"minCount ({minimum}) cannot be satisfied: {scheduled} scheduled, {remaining} remaining"
 
 
@@ -74,16 +74,16 @@ def min_groups_unmet_text(minimum: int, scheduled: int, remaining: int) -> str:
 
 
 def no_placement_text(count: int, text: str) -> str:
-    """Return the text for a group that fits none of `count` placements; `text` is that of the first.
+    """Return the message for a group that fits no topology placement, quoting why the first one failed.
 
-    Of a `group_unschedulable_text` text, only the start is repeated.
+    If that reason begins with `pod group is unschedulable`, only those words are quoted.
     """
     shown = UNSCHEDULABLE if text.startswith(UNSCHEDULABLE) else text
     return group_unschedulable_text(f"0/{count} placements are available, first placement status: {shown}")
 
 
 def parent_refused_text(composite: str, text: str, *, parent: bool) -> str:
-    """Return the text for a group whose parent or ancestor `composite` is unschedulable with `text`."""
+    """Return the message for a group whose parent or ancestor CompositePodGroup is unschedulable."""
     above = "parent" if parent else "ancestor"
     return f'{above} composite pod group "{composite}" is unschedulable: {text}'
 
@@ -112,7 +112,7 @@ def tree_too_deep_text(depth: int, allowed: int) -> str:
 
 
 def group_unschedulable_text(reason: str = "") -> str:
-    """Return the text for a group that is refused without a tried Pod, or without any reason."""
+    """Return the message `pod group is unschedulable`, followed by the reason if there is one."""
     return f"{UNSCHEDULABLE}, {reason}" if reason else UNSCHEDULABLE
 
 
@@ -156,12 +156,12 @@ def tree_policy_mismatch_text(this: str, group: str, policy: str, root: str) -> 
 
 
 def binding_refused_text(pod: str, node: str, answer: str) -> str:
-    """Return ganger's own text, with the API server's `answer` to a binding or to its dry run."""
+    """Return the message for a binding, or its dry run, that the API server rejected (ganger only)."""
     return f"binding of Pod {pod} to node {node} was refused: {answer}"
 
 
 def preemption_paused_text(until: str) -> str:
-    """Return ganger's own text for a pause, in place of Kubernetes' text about preemption."""
+    """Return the message that preemption is paused because freed capacity was lost (ganger only)."""
     return f"paused until {until}, since the capacity that earlier victims freed was lost."
 
 
@@ -171,7 +171,7 @@ def futile_preemption_text(refusal: str) -> str:
 
 
 def no_nodes_available_text(total_nodes: int, counts: Mapping[str, int], prefilter: str | None = None) -> str:
-    """The text of a Pod that fits none of `total_nodes`.
+    """Return kube-scheduler's message `0/N nodes are available: ...` for an unschedulable Pod.
 
     `counts` is how many nodes gave each reason. `prefilter` is what refused the Pod for all nodes.
     The items are sorted as strings, their counts included.

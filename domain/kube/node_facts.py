@@ -10,10 +10,9 @@ from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint, parse_taint
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True):
-    """The parts of a Node that filters and scores read. Equal Nodes give equal bytes.
+    """The parts of a Node that filters and scores read. Equal Nodes serialize identically.
 
-    `allocatable` is by resource in base units, also for `pods`. `images` are sizes in bytes, under each name
-    of an image.
+    `allocatable` is in base units and includes `pods`. `images` maps each image name to its size in bytes.
     """
 
     name: str

@@ -51,7 +51,7 @@ LabelSelector: TypeAlias = tuple[Requirement, ...] | None
 
 
 def parse_selector(manifest: Mapping[str, Any] | None) -> LabelSelector:
-    """The LabelSelector written in an object, in canonical form."""
+    """Parse a label selector into sorted, unique requirements; None if there is no selector."""
     if manifest is None:
         return None
     labels = [equals_requirement(key, value) for key, value in (manifest.get("matchLabels") or {}).items()]
@@ -97,7 +97,7 @@ def _is_requirement_met(requirement: Requirement, value: str | None) -> bool:
 
 
 def is_greater_as_int64(one: str, other: str) -> bool:
-    """Whether both are integers of 64 bits, and `one` the larger."""
+    """Return True if both strings are 64-bit integers and the first is greater."""
     numbers = [int(text) for text in (one, other) if _INTEGER.fullmatch(text)]
     return len(numbers) == 2 and -(2**63) <= numbers[1] < numbers[0] < 2**63
 
@@ -107,7 +107,7 @@ def term_text(term: SelectorTerm) -> str:
 
 
 def selector_text(selector: LabelSelector) -> str:
-    """The labels that `selector` requires, in a sentence."""
+    """Format a label selector for a message: `app=a, tier!=b`, `any labels` or `no labels at all`."""
     if selector is None:
         return "no labels at all"
     return ", ".join(map(_requirement_text, selector)) or "any labels"

@@ -30,10 +30,9 @@ PREFERRED = "preferredDuringSchedulingIgnoredDuringExecution"
 
 
 class PodTerm(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Selects Pods by labels and namespace. Pods are near if their nodes have the same value of
-    `topology_key`.
+    """A parsed Pod affinity or anti-affinity term: a topology key, a label selector and namespaces.
 
-    A Pod's namespace must be in `namespaces`, or `namespace_selector` must select it.
+    A matching Pod's namespace must be in `namespaces`, or be selected by `namespace_selector`.
     """
 
     topology_key: str
@@ -58,7 +57,7 @@ class PodTerms(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
 
 class Peer(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
-    """A Pod as the rules of other Pods see it, with its own `terms` about them.
+    """A Pod's namespace, labels and affinity terms: all that affinity and spread rules need to know of it.
 
     `leaving` is whether it is being deleted; spread constraints do not count such Pods.
     """
@@ -70,10 +69,10 @@ class Peer(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True,
 
 
 class SpreadConstraint(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True):
-    """A topology spread constraint (KEP-895).
+    """A parsed topology spread constraint (KEP-895).
 
-    `hard` is DoNotSchedule, `least_domains` is minDomains (KEP-3022). `honors_affinity` and `honors_taints`
-    are whether nodes are left out that the Pod's node affinity or their taints exclude (KEP-3094).
+    `hard` means DoNotSchedule, and `least_domains` is minDomains (KEP-3022). `honors_affinity` and
+    `honors_taints` mean that nodeAffinityPolicy and nodeTaintsPolicy are Honor (KEP-3094).
     """
 
     topology_key: str
@@ -127,7 +126,7 @@ def term_selects_peer(term: PodTerm, peer: Peer, namespaces: Namespaces) -> bool
 
 
 def counts_for_spread(constraint: SpreadConstraint, namespace: str, peer: Peer) -> bool:
-    """Whether a Pod like `peer` counts for a `constraint` of a Pod in `namespace`.
+    """Return True if another Pod counts towards the skew of a topology spread constraint.
 
     Unlike that of an affinity term, an empty selector counts no Pod. Source: kube-scheduler 1.37,
     PodTopologySpread.

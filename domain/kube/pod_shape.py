@@ -35,20 +35,19 @@ from ganger.domain.kube.taints import Toleration, parse_toleration
 
 
 class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
-    """The parts of a Pod that filters and scores read.
+    """The parts of a Pod that filters and scores read. Pods with equal shapes are interchangeable.
 
-    `requests` are sorted by resource, without zeros and without the Pod slot (`pods`) that every Pod takes.
-    `scored_cpu` and `scored_memory` are what scores count, with defaults for containers that request none.
-    `required` is None without required node affinity; else one of its terms must match. `images` has one name
-    for each container.
+    `requests` are sorted by resource, without zeros and without `pods`. `scored_cpu` and `scored_memory` are
+    the requests for scoring, with defaults for containers that request none. `required` has the required node
+    affinity terms, or is None. `images` has one name for each container.
 
-    `peer` has the rules about other Pods, and what such rules see of this one. It is None if no such rule
-    applies, so that Pods with different labels can share a shape; plugins of other packages read it by
-    `labels` and `namespace`. `node_name` is never set for a stored Pod, as one with a node name is bound.
+    `peer` has the Pod's labels, namespace and Pod affinity. It is None if no rule between Pods applies, so
+    that Pods with different labels can share a shape. Third-party plugins read it through `labels` and
+    `namespace`. `node_name` is never set for a stored Pod, since a Pod with a node name is already bound.
 
-    The last two fields are set only in a cycle. `claimant` is the key of a Pod with volumes or devices, which
-    no other Pod can stand for. `from_devices` are the requested resources that a DeviceClass serves on nodes
-    which have none of them.
+    Two fields are set only during a scheduling cycle. `claimant` is the Pod's key if it has volume or device
+    claims, which make its shape unique. `from_devices` are the requested resources that a DeviceClass
+    provides on nodes that do not advertise them.
     """
 
     requests: tuple[tuple[str, Amount], ...] = ()
@@ -73,7 +72,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     @property
     def stated_requests(self) -> tuple[tuple[str, Amount], ...]:
-        """`requests` without the GPUs that the policy `gpu` counts for its claims."""
+        """The requests in the Pod's spec, without the entry that the policy `gpu` adds for DRA GPUs."""
         return tuple(each for each in self.requests if each[0] != GPU_DEVICES)
 
     def requested(self, resource: str) -> int:
@@ -82,12 +81,12 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     @property
     def labels(self) -> dict[str, str]:
-        """The labels of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
+        """The Pod's labels. A filter must set `reads_labels = True`, or this raises PluginError."""
         return dict(self._peer_or_raise.labels)
 
     @property
     def namespace(self) -> str:
-        """The namespace of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
+        """The Pod's namespace. A filter must set `reads_labels = True`, or this raises PluginError."""
         return self._peer_or_raise.namespace
 
     @property
@@ -151,5 +150,5 @@ def _host_ports(spec: Mapping[str, Any]) -> Iterator[HostPort]:
 
 
 def _with_default_tag(image: str) -> str:
-    """`image` with a tag, `latest` by default, as nodes report what they have."""
+    """Append `:latest` to an image name without a tag, to match the names that nodes report."""
     return f"{image}:latest" if image and image.rfind(":") <= image.rfind("/") else image

@@ -40,5 +40,5 @@ class GpuPolicy(Setting, frozen=True, kw_only=True):
 
     @property
     def hold_factor(self) -> Fraction:
-        """A gang must have waited so many times as long as its hold is expected to take; 0 sets no limit."""
+        """The least ratio of a gang's wait to the expected length of its node hold; 0 for no limit."""
         return Fraction(self.hold_factor_millionths, MILLION)

@@ -127,12 +127,12 @@ class Profile(Setting, frozen=True, kw_only=True):
 
     @property
     def checks_resources(self) -> bool:
-        """Whether a node must have enough free of what a Pod requests."""
+        """Whether the filter NodeResourcesFit is enabled."""
         return "NodeResourcesFit" not in self.disabled_filters
 
     @property
     def checks_ports(self) -> bool:
-        """Whether two Pods cannot have the same port of a node."""
+        """Whether the filter NodePorts, which prevents host port conflicts, is enabled."""
         return "NodePorts" not in self.disabled_filters
 
     @property

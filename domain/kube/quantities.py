@@ -65,7 +65,7 @@ def canonical_quantity(value: Number) -> str:
 
 
 def format_in_notation_of(amount: Fraction, example: Number) -> str:
-    """`amount` in canonical form, in the notation of the quantity `example`."""
+    """Format an amount in the same notation (decimal, binary or exponent) as an example quantity."""
     return _format_quantity(amount, _parse_with_notation(str(example))[1])
 
 

@@ -11,7 +11,7 @@ _UNITS = (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10))
 
 
 def format_amount(resource: str, amount: Amount) -> str:
-    """`amount` of `resource` without its name: `191.2` of cpu, `1956 GiB` of memory."""
+    """Format a resource amount for people, without the resource's name: `191.2` or `1956 GiB`."""
     whole = int(amount)
     if resource == CPU:
         return _format_rounded(whole, 1000)
@@ -22,7 +22,7 @@ def format_amount(resource: str, amount: Amount) -> str:
 
 
 def format_amount_pair(resource: str, one: Amount, other: Amount) -> tuple[str, str]:
-    """Format two amounts that are compared. They are exact if they would look equal and are not."""
+    """Format two amounts for a comparison. Exact values are used if rounding would hide a difference."""
     texts = format_amount(resource, one), format_amount(resource, other)
     if texts[0] == texts[1] and int(one) != int(other):
         return to_quantity(resource, one), to_quantity(resource, other)
@@ -49,7 +49,7 @@ def gpus_first_key(resource: str) -> tuple[int, str]:
 
 
 def _format_rounded(amount: int, unit: int) -> str:
-    """`amount / unit`, half rounded up, without zeros at the end."""
+    """Format `amount / unit` to four digits, rounding half up, without trailing zeros in the fraction."""
     decimals = max(_DIGITS - len(str(amount // unit)), 0)
     scaled = (amount * 10**decimals + unit // 2) // unit
     whole, fraction = divmod(scaled, 10**decimals)

@@ -43,17 +43,17 @@ def insufficient_text(resource: str) -> str:
 
 
 def parse_amounts(quantities: Quantities) -> dict[str, int]:
-    """A resource list in base units, sorted by name, fractions rounded up."""
+    """Parse a resource list into integers (millicores, bytes, counts), rounded up and sorted by name."""
     return _in_base_units(_to_milli_amounts(quantities))
 
 
 def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None = None) -> dict[str, int]:
     """Return the requests of a Pod with `spec`, by resource in base units, sorted, without zeros.
 
-    Containers and sidecars run together. Before that, each ordinary init container runs with the sidecars
-    listed before it. The larger of the two counts. Requests of the Pod itself replace it, and overhead is
-    added. `unstated` has the amounts for containers that do not request a resource. Sources:
-    k8s.io/component-helpers, PodRequests; KEP-753 (sidecars); KEP-2837 (pod level).
+    The result is the larger of two sums: all containers and sidecars, or one init container and the sidecars
+    before it. Pod-level requests override that, and overhead is added. `unstated` has the amounts for
+    containers that do not request a resource. Sources: k8s.io/component-helpers, PodRequests; KEP-753
+    (sidecars); KEP-2837 (pod level).
     """
     defaults = _to_milli_amounts(unstated or {})
     running = _sum_resources(
@@ -86,7 +86,7 @@ def _milli_requests(owner: Mapping[str, Any]) -> dict[str, int]:
 
 
 def _to_milli_amounts(quantities: Quantities) -> dict[str, int]:
-    """A resource list in thousandths of a unit, which is as fine as stored ones are."""
+    """Convert a resource list to thousandths of a unit, the precision that the API server stores."""
     return {name: to_milli(quantity) for name, quantity in quantities.items()}
 
 

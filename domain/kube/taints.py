@@ -96,7 +96,7 @@ def _tolerates(toleration: Toleration, taint: Taint) -> bool:
 
 
 def parse_int64(value: str) -> int | None:
-    """`value` as a number of 64 bits without leading zeros; None if it is none."""
+    """Parse a 64-bit decimal integer without leading zeros; None if the text is not one."""
     return int(value) if _DECIMAL.fullmatch(value) and -(2**63) <= int(value) < 2**63 else None
 
 
@@ -108,7 +108,7 @@ def parse_int64(value: str) -> int | None:
 
 
 def indicates_broken_node_or_device(taint: Taint) -> bool:
-    """Whether the node or device needs a repair before it should get Pods."""
+    """Whether a taint's key or value suggests that its node or device is faulty."""
     domain, _, name = taint.key.rpartition("/")
     if is_condition_taint(taint) or re.fullmatch(_DOMAIN_OF_CHECKER, domain):
         return True
@@ -131,5 +131,5 @@ def is_condition_taint(taint: Taint) -> bool:
 
 
 def is_safe_to_tolerate(taint: Taint) -> bool:
-    """Return True if a toleration is sound advice: `taint` marks a node's purpose, not its state."""
+    """Return True if a taint marks a node's purpose, rather than a fault, a cordon or a shutdown."""
     return taint.key not in (CORDON_KEY, *_LEAVING_NODE_TAINTS) and not indicates_broken_node_or_device(taint)

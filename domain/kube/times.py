@@ -32,7 +32,7 @@ UNITS_WITH_DAYS = {**_NANOS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
 
 @lru_cache(maxsize=4096)
 def parse_rfc3339(text: str) -> int:
-    """The time in microseconds. Raises ValueError if `text` is none, or has no time zone."""
+    """Parse an RFC 3339 time to microseconds since 1970. Raises ValueError if invalid or without a zone."""
     moment = datetime.fromisoformat(text)
     if moment.tzinfo is None:
         raise ValueError(f"{text!r} has no time zone")
@@ -58,7 +58,7 @@ def rfc3339_micro(at: int) -> str:
 
 
 def _format_utc(since: timedelta, precision: str) -> str:
-    """Format without strftime, which on some systems writes a year before 1000 with too few digits."""
+    """Format a time since 1970 as RFC 3339. Avoids strftime, which may not pad years before 1000."""
     return (_EPOCH + since).isoformat(timespec=precision).removesuffix("+00:00") + "Z"
 
 
@@ -67,7 +67,7 @@ def _clamp_to_rfc3339(at: int) -> int:
 
 
 def truncate_to_seconds(moment: str) -> str:
-    """An RFC 3339 time in whole seconds. Raises ValueError if it is none."""
+    """Drop the fractional seconds of an RFC 3339 time. Raises ValueError if it is invalid."""
     return rfc3339(parse_rfc3339(moment))
 
 
@@ -81,7 +81,7 @@ def duration_part_pattern(units: Mapping[str, int]) -> str:
 
 
 def parse_duration_nanos(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
-    """Parse a Go duration into nanoseconds; None if `text` is none, or does not fit 64 bits."""
+    """Parse a Go duration into nanoseconds; None if it is invalid or overflows 64 bits."""
     part = duration_part_pattern(units)
     if not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
         return None

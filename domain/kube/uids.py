@@ -25,7 +25,7 @@ def unpack_uid(packed: PackedUid) -> str:
 
 
 def uid_for_name(name: str) -> str:
-    """Return the UUID of version 5 for `name` (RFC 9562). The module `uuid` is not pure."""
+    """Return a name's version 5 UUID (RFC 9562). Avoids `uuid`, a module with side effects."""
     digest = bytearray(hashlib.sha1(_URL_NAMESPACE + name.encode(), usedforsecurity=False).digest()[:16])
     digest[6], digest[8] = digest[6] & 0x0F | 0x50, digest[8] & 0x3F | 0x80
     return unpack_uid(bytes(digest))

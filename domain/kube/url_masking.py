@@ -23,8 +23,10 @@ _NO_PORT: Final = re.compile(r"(?>(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*):(?![/?
 
 
 def mask_secrets(location: str) -> str:
-    """`location` with `***` for all that can be a secret. It can be a URL, with or without a scheme, the
-    `key=value` form of libpq, a path, or a malformed one of these."""
+    """Replace anything that could be a secret in a URL or connection string with `***`.
+
+    Accepts a URL with or without a scheme, libpq's `key=value` form, or a path, even if malformed.
+    """
     parts: list[str] = []
     position = 0
     for start, end in sorted(_secret_spans(location)):
@@ -35,7 +37,7 @@ def mask_secrets(location: str) -> str:
 
 
 def _secret_spans(location: str) -> Iterator[tuple[int, int]]:
-    """The start and end of each part to hide. They can overlap."""
+    """Yield the (start, end) offsets of the possible secrets in a URL. The ranges can overlap."""
     scheme = _SCHEME.match(location)
     start, end = scheme.end() if scheme else 0, len(location)
     at = location.rfind("@")

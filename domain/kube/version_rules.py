@@ -22,14 +22,17 @@ _EVIDENCE: Final[dict[Evidence, str]] = {
 
 
 class ClusterVersion(NamedTuple):
-    """The minor version of a cluster, 0 if it is not known, and what shows it."""
+    """A cluster's Kubernetes minor version (0 if unknown), and the source from which it was detected."""
 
     minor: int = 0
     evidence: Evidence = "none"
 
     @property
     def minor_of_applied_rules(self) -> int:
-        """The minor version whose rules apply: the nearest one that ganger knows, else the newest."""
+        """The supported Kubernetes minor version closest to the cluster's; the newest if that is unknown.
+
+        A log that records no version gets `DEFAULT`.
+        """
         if self.evidence == "notRecorded":
             return DEFAULT
         return min(max(self.minor or NEWEST, OLDEST), NEWEST)

@@ -26,7 +26,7 @@ class HasName(Protocol):
 
 
 def format_pod_names(pods: Iterable[HasName]) -> str:
-    """`Pod a`, or `4 Pods (a, b, c and 1 more)`, by name."""
+    """Format Pods for a message: `Pod a`, or `4 Pods (a, b, c and 1 more)`."""
     names = [pod.name for pod in pods]
     return f"Pod {names[0]}" if len(names) == 1 else f"{len(names)} Pods ({first_few(names)})"
 
@@ -39,7 +39,7 @@ def first_few(names: Iterable[str]) -> str:
 
 
 def guessed_gpu_shares_note(resources: Iterable[str]) -> str:
-    """A sentence about resources whose share of a card is a guess; empty without any."""
+    """Return a warning that the GPU counts for these resources are guesses; empty if there are none."""
     if not (names := first_few(sorted(set(resources)))):
         return ""
     return f"ganger cannot tell what share of a card is behind {names}, so some numbers of GPUs are guesses."
@@ -65,7 +65,7 @@ def gpu_noun(cards: float) -> str:
 
 
 def its_pods_clause(count: int, total: int) -> str:
-    """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
+    """Return a phrase for some of a job's Pods: `2 of its 4 Pods`, `its 4 Pods` or `its Pod`."""
     if count < total:
         return f"{count} of its {total} Pods"
     return by_count(count, "its Pod", f"its {count} Pods")
@@ -86,7 +86,7 @@ def by_count(count: int, one: str, many: str) -> str:
 
 
 def shorten_message(message: str, most: int) -> str:
-    """Shorten `message` to `most` characters, leaving its beginning and its innermost error.
+    """Shorten an error message to a maximum length, preserving its beginning and its innermost error.
 
     Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a stack trace.
     """
@@ -102,7 +102,7 @@ def shorten_message(message: str, most: int) -> str:
 
 
 def compress_names(names: Iterable[str]) -> tuple[str, ...]:
-    """`names`, in order, with consecutive numbers as one item: `gpu-[000-005]`, `n[8-10].east`."""
+    """Collapse consecutively numbered names into ranges, such as `gpu-[000-005]` or `n[8-10].east`."""
     runs: list[_NumberedNameRange] = []
     for name in names:
         if not runs or not runs[-1].try_extend(name):

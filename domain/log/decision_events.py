@@ -47,7 +47,7 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
         return configured.get(scheduler, DEFAULT_PROFILE)
 
     def for_scheduler(self, name: str) -> "SchedulerConfigured":
-        """Return self if it has a profile for `name`; else a copy with its first profile under that name."""
+        """Return a configuration that covers a scheduler name: this one, or a copy of its first profile."""
         if name in self.scheduler_names:
             return self
         return msgspec.structs.replace(self, scheduler_names=(name,), profiles=self.profiles[:1])
@@ -59,7 +59,7 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
 
     @property
     def added_plugins(self) -> frozenset[str]:
-        """The filters and scores of other packages that one of the profiles has."""
+        """The names of the third-party filter and score plugins that any profile enables."""
         return frozenset(
             name
             for profile in self.profiles
@@ -392,7 +392,7 @@ _encode_findings = msgspec.msgpack.Encoder().encode
 
 
 def findings_digest(attempt: GroupAttempted) -> bytes:
-    """Hash the findings of `attempt`; empty if it refers to those of an earlier one."""
+    """Hash a scheduling attempt's results; empty if it only refers to an identical earlier attempt."""
     if attempt.same_as is not None:
         return b""
     groups = tuple(_clear_refused_with(found) for found in attempt.groups)
@@ -401,7 +401,7 @@ def findings_digest(attempt: GroupAttempted) -> bytes:
 
 
 def _clear_refused_with(found: GroupFinding) -> GroupFinding:
-    """Clear the field that schema version 1 lacks, so that digests in older snapshots stay valid."""
+    """Clear `refused_with`, which schema version 1 lacks, so that hashes in old snapshots still match."""
     return found if found.refused_with is None else msgspec.structs.replace(found, refused_with=None)
 
 

@@ -19,7 +19,7 @@ for ganger to decide on, and facts that are observed in a real cluster."""
 
 
 class Draft(msgspec.Struct, frozen=True, kw_only=True):
-    """An event that is not appended yet, so that it has no position and time.
+    """An event that is not yet appended to the log, and so has no position or timestamp.
 
     `payload` is canonical JSON. `subjects` are the objects that it concerns, such as `Pod/default/trainer-0`
     or `Node/n1`, sorted, without duplicates. `cause` is the position of the event that led to it, if any.
@@ -72,7 +72,7 @@ def canonical_json(value: Any) -> bytes:
 
 
 def is_utf8_encodable(text: str) -> bool:
-    """Whether `text` can be stored. Half of a surrogate pair cannot, but a JSON string may have one."""
+    """Whether a string can be encoded as UTF-8. A lone surrogate, which JSON allows, cannot."""
     if text.isascii():
         return True
     try:
@@ -83,7 +83,7 @@ def is_utf8_encodable(text: str) -> bool:
 
 
 def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
-    """Serialize the event `draft` as the log's JSON line at `position`; its batch began at `batch`."""
+    """Serialize an event as one JSON line of the log. `batch` is the position where its batch starts."""
     return _encode(
         Envelope(
             actor=draft.actor,
@@ -101,7 +101,7 @@ def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
 
 
 def decode_line(line: bytes) -> Envelope:
-    """Parse a line of the log. Raises msgspec.DecodeError or ValidationError if it is none."""
+    """Parse a line of the log. Raises msgspec.DecodeError or ValidationError if it is malformed."""
     return _decode_envelope(line)
 
 

@@ -46,7 +46,7 @@ VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
-    """An event as the reducer takes it; `at` is when it was appended."""
+    """A decoded event of the log: its position, the time when it was appended, and its payload."""
 
     position: int
     at: int
@@ -67,7 +67,7 @@ def _object_kind_of_event_class(payload: type[Fact]) -> str:
 def subjects_of_event(payload: Payload) -> tuple[str, ...]:
     """Every object that `payload` concerns, such as `Pod/default/a`, sorted, without duplicates.
 
-    An attempt concerns its entity and its groups, not each of their members.
+    A scheduling attempt lists the Pod or the groups that were tried, but not the groups' member Pods.
     """
     match payload:
         case PodUpdated() | PodAdded() | PodDeleted():

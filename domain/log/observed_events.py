@@ -54,7 +54,7 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
         return [changed] if changed != self else []
 
     def changes_same_recording(self, before: "ClusterObserved") -> bool:
-        """Return True if this differs from `before`, but is about the same record."""
+        """Return True if this event differs from an earlier one only in version or scheduler settings."""
         same = (self.cluster, self.keep, self.lacks, self.source)
         return self != before and same == (before.cluster, before.keep, before.lacks, before.source)
 

@@ -33,7 +33,7 @@ _NUMBERED = re.compile(r"ganger \S+, rules ([0-9]{1,9})")
 
 
 def parse_rules_revision(scheduler: str) -> int | None:
-    """Return the revision of the rules of `scheduler`: 0 for 0.1.0, None if the name has none."""
+    """Return N from `ganger VERSION, rules N`; 0 for `ganger 0.1.0`, and None for any other text."""
     if scheduler == _UNNUMBERED:
         return 0
     named = _NUMBERED.fullmatch(scheduler)
@@ -41,15 +41,16 @@ def parse_rules_revision(scheduler: str) -> int | None:
 
 
 def is_replayed_by_default(scheduler: str) -> bool:
-    """Whether the attempts of `scheduler` are repeated by default: its rules are these, or earlier ones.
+    """Whether `replay` rechecks a ganger version's decisions by default: only if its rules are not newer.
 
-    Few decisions differ between two revisions, and `replay` reports of each that earlier rules made it.
+    Few decisions differ between revisions, and `replay` marks those made under older rules. A version without
+    a rules revision is not replayed.
     """
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules <= RULES
 
 
 def has_earlier_rules(scheduler: str) -> bool:
-    """Whether the ganger version `scheduler` decided by an older revision of the rules than this one."""
+    """Whether a logged ganger version used an older revision of the scheduling rules than this program."""
     rules = parse_rules_revision(scheduler)
     return rules is not None and rules < RULES

@@ -14,10 +14,10 @@ _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
 def sanitize_name(text: str) -> str:
-    """`text` with `_` for each character that a name cannot have. No real group has `_` in its name."""
+    """Replace the characters that are invalid in an object name with `_`, which no real group name has."""
     return _NOT_IN_A_NAME.sub("_", text[:_LONGEST])
 
 
 def sanitize_owner_kind(text: str) -> str:
-    """`text` if it has the form of a kind, else `Owner`."""
+    """Return the text if it looks like a Kubernetes kind, else the placeholder `Owner`."""
     return text if _KIND.fullmatch(text) else "Owner"

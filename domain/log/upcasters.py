@@ -85,7 +85,7 @@ def _with_ancestor_that_refused(finding: _Finding, groups: dict[str, _Finding]) 
 
 
 def _refusing_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
-    """The ancestor that the text of a refused group names."""
+    """Return the ancestor group that an unschedulable group's message blames; None if there is none."""
     which, above = "parent", groups.get(finding.get("parent", ""))
     while above is not None:
         name = above["group"].rpartition("/")[2]
@@ -97,7 +97,7 @@ def _refusing_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | 
 
 
 def _top_ancestor_with_same_error(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
-    """The highest ancestor with the same error: that of a group above the failed one has another text."""
+    """Return the highest ancestor group with the same error message, which is where the error arose."""
     ancestor, above = None, groups.get(finding.get("parent", ""))
     while above is not None and above.get("text", "") == finding.get("text", ""):
         ancestor, above = str(above["group"]), groups.get(above.get("parent", ""))
@@ -108,7 +108,7 @@ Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
 
 
 def _upcast_unchanged(payload: dict[str, Any]) -> dict[str, Any]:
-    """Return `payload` as it is, for a version that only adds fields."""
+    """Return the payload unchanged, for a schema version that only adds fields."""
     return payload
 
 
@@ -145,7 +145,7 @@ class EventReader:
         """The decoders of the types that were read so far. Most logs have few of the types."""
 
     def decode_event(self, kind: str, line: bytes) -> Event:
-        """The event of a line of type `kind`.
+        """Decode one line of the log into an event of the given type, upgrading older schema versions.
 
         Raises CorruptLog for an unknown type or version, or a payload that is not of its type.
         """
@@ -193,7 +193,7 @@ class EventReader:
 
 
 class _Line(Event, frozen=True, gc=False):
-    """An event with the version in which it was written, for decoding both in one pass."""
+    """An event plus its schema version, so that one pass decodes both."""
 
     version: int
 

@@ -27,14 +27,14 @@ _MAX_CACHED_DEMANDS: Final = 64
 
 
 class PluginText(NamedTuple):
-    """A message of `plugin` about a Pod, for all nodes."""
+    """A plugin's rejection or error message that applies to a Pod on all nodes."""
 
     plugin: str
     text: str
 
 
 class NodeFilterResults:
-    """One plugin's filter results for one demand, computed for each node only when needed."""
+    """Caches a volume or device plugin's filter result per node, for Pods with the same claim needs."""
 
     def __init__(self, plugin: str, cycle: ClaimCycle[Any], demand: Hashable, columns: NodeColumns) -> None:
         self._plugin, self._cycle, self._demand, self._columns = plugin, cycle, demand, columns
@@ -51,7 +51,7 @@ class NodeFilterResults:
         self._codes[nodes] = _UNKNOWN
 
     def verdict(self, among: Mask) -> FilterVerdict:
-        """Return the nodes of `among` that are refused, with the reasons."""
+        """Return which of the given nodes the plugin rejects, and why."""
         reasons: dict[str, Mask] = {}
         unresolvable = np.zeros_like(among)
         for answer, nodes in self._refusals_and_errors(among):
@@ -62,7 +62,7 @@ class NodeFilterResults:
         return FilterVerdict(self._plugin, dict(sorted(reasons.items())), unresolvable)
 
     def first_error(self, pod: Claimant, among: Mask) -> PluginText | None:
-        """The error on the first of the nodes `among` that has one."""
+        """Return the plugin's error on the first of the given nodes that has one, or None."""
         errors = [
             (int(nodes.argmax()), said.error)
             for said, nodes in self._refusals_and_errors(among)
@@ -96,9 +96,9 @@ class NodeFilterResults:
 
 
 class ClaimUsage:
-    """The state of the volume and device plugins in one scheduling cycle, for the nodes of `columns`.
+    """The state of the volume and device plugins during one scheduling cycle.
 
-    Pods are named by their keys, which `claimant` looks up.
+    Methods take a Pod's key, and the `claimant` callback looks up that Pod's claims.
     """
 
     def __init__(
@@ -112,7 +112,7 @@ class ClaimUsage:
         """By Pod, in the order of the cycle, and by plugin."""
 
     def copy_for_nodes(self, part: NodeColumns) -> "ClaimUsage":
-        """An independent copy for a part of the nodes. It can undo only what is reserved from now on."""
+        """Return an independent copy for a subset of the nodes. It cannot undo earlier reservations."""
         return ClaimUsage(part, {name: cycle.copy() for name, cycle in self._cycles.items()}, self.claimant)
 
     def plugin_cycle_state(self, plugin: str) -> ClaimCycle[Any] | None:
@@ -120,7 +120,7 @@ class ClaimUsage:
         return self._cycles.get(plugin)
 
     def skip_idle_plugins(self, pods: Iterable[str]) -> None:
-        """From now on, ask only the plugins that have something to check for one of `pods` now."""
+        """Disable the plugins that currently have nothing to check for any of these Pods."""
         needed = {
             plugin
             for found in map(self._demands_by_plugin, pods)
@@ -133,7 +133,7 @@ class ClaimUsage:
         self._cycles = {name: cycle for name, cycle in self._cycles.items() if name != plugin}
 
     def pre_filter(self, pod: str) -> dict[str, NodeFilterResults] | PluginText:
-        """Return the filter results of each plugin that `pod` concerns, or the first plugin's refusal."""
+        """Run PreFilter for a Pod. Return each relevant plugin's node results, or the first rejection."""
         demands = self._demands_by_plugin(pod)
         if isinstance(demands, PluginText):
             return demands
@@ -189,7 +189,7 @@ class ClaimUsage:
         self._invalidate_node(row)
 
     def post_filter(self, pod: str, verdicts: Sequence[FilterVerdict]) -> Iterator[DevicesDeallocated]:
-        """Yield the deallocations that the plugins make for `pod`, which all nodes have refused."""
+        """Run PostFilter for a Pod that fits on no node, and yield the device deallocations that result."""
         for verdict in verdicts:
             if (cycle := self._cycles.get(verdict.filter)) is not None:
                 nodes = (self._columns.facts[row] for row in np.flatnonzero(verdict.refused_nodes))
@@ -203,7 +203,7 @@ class ClaimUsage:
                 yield from reservation.events
 
     def pods_awaiting_claims(self) -> frozenset[str]:
-        """The assumed Pods that cannot be bound at once."""
+        """Return the assumed Pods that must wait for their volumes or devices before they are bound."""
         return frozenset(
             pod for pod, all_ in self._reserved.items() if any(one.waits for one in all_.values())
         )

@@ -18,12 +18,11 @@ from ganger.domain.nodes.verdict import FilterVerdict, unresolvable_verdict
 
 
 class Eligibility(msgspec.Struct, frozen=True):
-    """The filter results and scores of N nodes that ignore the Pods on them. Arrays have shape (N,).
+    """The per-node results of the filters and scores that do not depend on the Pods already running.
 
-    `prefilter` is the text with which PreFilter refuses the Pod for all nodes, else None, and
-    `prefilter_by` the plugin that does. `allowed` are the nodes that none of `verdicts` rules out.
-    `raw` are the raw numbers of FACTS_SCORES, in their order; `added` are the points of scores of other
-    packages. `indifferent` is whether all of these are 0, so that only the use of nodes decides.
+    `prefilter` is the message if PreFilter rejects the Pod on all nodes, and `prefilter_by` names that
+    plugin. `allowed` marks the nodes that pass all filters. `raw` has the raw scores of FACTS_SCORES, in
+    order, and `added` those of third-party plugins. `indifferent` is True if all these scores are 0.
     """
 
     prefilter: str | None
@@ -36,10 +35,10 @@ class Eligibility(msgspec.Struct, frozen=True):
 
 
 def node_eligibility(usage: NodeUsage, shape: PodShape) -> Eligibility:
-    """Run the filters and scores that read only the nodes for `shape`, by the profile of `usage`.
+    """Run the filters and scores that depend only on the Pod and the nodes, not on running Pods.
 
-    Cached as long as the nodes stay as they are. Raises PluginError if a plugin of another package
-    is on and cannot be used.
+    The result is cached until a node changes. Raises PluginError if an enabled third-party plugin cannot be
+    used.
     """
     profile = usage.profile
     others = (profile.added_filters, profile.added_scores)
@@ -47,9 +46,9 @@ def node_eligibility(usage: NodeUsage, shape: PodShape) -> Eligibility:
 
 
 def fits_if_empty(node: NodeFacts, shape: PodShape, disabled: Container[str] = ()) -> bool:
-    """Whether a Pod of `shape` could be on `node` if nothing else were there, without `disabled` filters.
+    """Return True if a Pod would fit on a node with no other Pods, skipping the `disabled` filters.
 
-    Filters of other packages are not asked: a log is read without them, too.
+    Third-party filters are not run, since a log must be readable without them.
     """
     for name, rules_out in QUEUEING_HINTS:  # noqa: SIM110 - asked very often, and all() takes longer
         if name not in disabled and rules_out(node, shape):
@@ -94,7 +93,7 @@ def _compute_eligibility(
 
 
 def _run_external_filter(name: str, columns: NodeColumns, shape: PodShape) -> FilterVerdict:
-    """Run the filter `name` of another package. Raises PluginError if it fails."""
+    """Run a third-party filter plugin, given by name. Raises PluginError if it fails."""
     plugin = require_plugin(name)
     with wrap_plugin_errors(name):
         assert isinstance(plugin, NodeFilter), "it is no filter"
@@ -102,7 +101,7 @@ def _run_external_filter(name: str, columns: NodeColumns, shape: PodShape) -> Fi
 
 
 def _run_external_score(name: str, columns: NodeColumns, shape: PodShape) -> Points:
-    """Run the score `name` of another package. Raises PluginError if it fails."""
+    """Run a third-party score plugin, given by name. Raises PluginError if it fails."""
     plugin = require_plugin(name)
     with wrap_plugin_errors(name):
         assert isinstance(plugin, NodeScore), "it is no score"
@@ -110,7 +109,7 @@ def _run_external_score(name: str, columns: NodeColumns, shape: PodShape) -> Poi
 
 
 def _exclude_unnamed_nodes(columns: NodeColumns, plugin: str, names: frozenset[str]) -> FilterVerdict:
-    """Rule out all nodes but those with one of `names`, before any filter looks at them.
+    """Return a verdict that rejects every node outside the node names that a PreFilter returned.
 
     Source: kube-scheduler 1.37, PreFilterResult.
     """

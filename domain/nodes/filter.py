@@ -21,12 +21,12 @@ _FILTER_ORDER = {name: turn for turn, name in enumerate(FILTER_NAMES) if turn >=
 
 
 class Evaluation(msgspec.Struct, frozen=True):
-    """The results of the filters for N nodes.
+    """The results of running all filters for one Pod on all nodes.
 
-    `prefilter` is the text with which PreFilter of the plugin `prefilter_by` refuses the Pod for all nodes.
-    `verdicts` are in the order of the filters; a node is only in that of the first filter that refuses it.
-    `unresolvable` are the nodes where preemption cannot help. If a filter has `failed` on some node, no node
-    is feasible, and `prefilter` has the error.
+    `prefilter` is the message if PreFilter rejects the Pod on all nodes, and `prefilter_by` names that
+    plugin. `verdicts` are in filter order, and list a node only under the first filter that rejects it.
+    `unresolvable` marks the nodes where preemption cannot help. `failed` means that a filter had an error:
+    then no node is feasible, and `prefilter` has the error.
     """
 
     prefilter: str | None
@@ -48,7 +48,7 @@ class Evaluation(msgspec.Struct, frozen=True):
 
 
 def feasible_nodes(usage: NodeUsage, shape: PodShape) -> Mask:
-    """The nodes on which one more Pod of `shape` fits: those of `run_filters`, without the reasons."""
+    """Return a mask of the nodes that fit one more Pod of this shape, without computing reasons."""
     if shape.claimant is not None:
         return run_filters(usage, shape).feasible
     mask = node_eligibility(usage, shape).allowed.copy()
@@ -95,9 +95,10 @@ def fits_on_node(usage: NodeUsage, shape: PodShape, row: int) -> bool:
 
 
 def run_filters(usage: NodeUsage, shape: PodShape) -> Evaluation:
-    """Run the filters that are on in `usage` for one more Pod of `shape`.
+    """Run the enabled filters for one more Pod of this shape; return the feasible nodes and reasons.
 
-    Source: kube-scheduler 1.37, RunFilterPlugins: on each node the first that refuses ends it.
+    Each node is reported under the first filter that rejects it. Source: kube-scheduler 1.37,
+    RunFilterPlugins.
     """
     if usage.claims is not None and shape.claimant is not None:
         others = run_filters(usage, shape.without_claims)
@@ -121,7 +122,7 @@ def run_filters(usage: NodeUsage, shape: PodShape) -> Evaluation:
 
 
 def all_filter_verdicts(usage: NodeUsage, shape: PodShape) -> list[FilterVerdict]:
-    """Return each filter's verdict on all nodes, except for the filters about claims."""
+    """Return each filter's verdict on all nodes, except for the volume and device filters."""
     checks = [*node_eligibility(usage, shape).verdicts]
     checks += [
         plugin.verdict(usage, shape) for plugin in USAGE_FILTERS if usage.profile.has_filter(plugin.name)
@@ -132,7 +133,7 @@ def all_filter_verdicts(usage: NodeUsage, shape: PodShape) -> list[FilterVerdict
 
 
 def _add_claim_filters(others: Evaluation, claims: ClaimUsage, pod: str) -> Evaluation:
-    """Run the filters about claims for `pod`, in their order among the verdicts of `others`."""
+    """Run the volume and device filters for a Pod, and merge them with the other results in filter order."""
     left = np.ones_like(others.feasible)
     answers = claims.pre_filter(pod)
     if isinstance(answers, PluginText):
@@ -162,7 +163,7 @@ def _refuse_all_nodes(refusal: PluginText, nodes: int, *, failed: bool = False) 
 
 
 def _topology_verdicts_with_nominees(counts: TopologyCounts, usage: NodeUsage) -> list[FilterVerdict]:
-    """Run the filters about other Pods. A reason that nominated Pods cause comes first."""
+    """Run the Pod affinity and spread filters. Rejections with nominated Pods counted take precedence."""
     verdicts = _run_topology_filters(counts, len(usage))
     for row, peers in usage.expected.items():
         if any(map(counts.is_affected_by, peers)):
@@ -189,7 +190,7 @@ def _passes_topology_filters(counts: TopologyCounts, row: int) -> bool:
 def _temporarily_count_pods_on_node(
     counts: TopologyCounts, row: int, peers: Iterable[Peer]
 ) -> Iterator[None]:
-    """While it is entered, Pods like `peers` count as being on the node in `row`."""
+    """Count the given Pods as placed on a node, for the duration of the `with` block."""
     for peer in peers:
         counts.count_placed_pod(peer, row, 1)
     yield

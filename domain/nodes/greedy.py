@@ -38,11 +38,13 @@ def greedy_order(
     score: Callable[[Numbers, Numbers], Numbers],
     count: int,
 ) -> tuple[Numbers, Numbers]:
-    """The nodes of the first `count` Pods in greedy order, and the number of each Pod on its node, from 0.
+    """Place up to `count` identical Pods, each on the best-scoring node at its turn.
 
-    `heads` are the scores of the first Pod on each of n nodes. `capacity(nodes)` is how many Pods fit on
-    each, at least 1; `score(nodes, steps)` is the score of Pod number `steps` there. There are fewer than
-    `count` if no more fit.
+    Returns two arrays: each Pod's node, and its zero-based index among the Pods placed there. They are
+    shorter than `count` if no more Pods fit.
+
+    `heads` has each node's score for a first Pod. `capacity(nodes)` returns how many Pods fit on each, at
+    least 1. `score(nodes, steps)` returns each node's score for Pod number `steps`.
     """
     total = len(heads)
     nodes = _top_nodes_by_first_score(heads, count)
@@ -80,7 +82,7 @@ def _rank_key(scores: Numbers, nodes: Numbers, total: int) -> Numbers:
 
 
 def _top_nodes_by_first_score(heads: Numbers, count: int) -> Numbers:
-    """Return the `count` nodes with the best score for a first Pod, in any order. No other gets a Pod."""
+    """Return the `count` nodes that score best for a first Pod, unordered. Only these can get a Pod."""
     nodes = np.arange(len(heads))
     if count >= len(heads):
         return nodes
@@ -88,6 +90,6 @@ def _top_nodes_by_first_score(heads: Numbers, count: int) -> Numbers:
 
 
 def _sort_steps_by_rank(ranked: Numbers, count: int) -> tuple[Numbers, Numbers]:
-    """Nodes and steps, best rank first. Equal ranks are steps of one node, which stand in order already."""
+    """Sort placements best first, stably, and return the top `count` as (nodes, Pod index on the node)."""
     order = np.argsort(-ranked[0], kind="stable")[:count]
     return ranked[1, order], ranked[2, order]

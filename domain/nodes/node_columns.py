@@ -50,14 +50,14 @@ def amount_array(numbers: Sequence[int] | Sequence[Sequence[int]]) -> AmountArra
 
 
 def to_float_array(amounts: AmountArray) -> NDArray[np.float64]:
-    """`amounts` in floating point, cut to int64 as in Kubernetes."""
+    """Convert amounts to floats, capped at the int64 maximum as in Kubernetes."""
     if amounts.dtype == np.object_:
         amounts = np.minimum(amounts, _LARGEST_IN_KUBERNETES)
     return amounts.astype(np.float64)
 
 
 def compress_if_constant(column: NDArray[Element]) -> NDArray[Element]:
-    """`column`, read-only and in the memory of one element if all are equal."""
+    """Return a read-only broadcast view, to save memory, if all elements are equal; else the array."""
     if len(column) and np.all(column == column[0]):
         return np.broadcast_to(column[0], column.shape)
     return column
@@ -71,10 +71,10 @@ class LabelColumn(NamedTuple):
 
 
 class Domains(msgspec.Struct, frozen=True):
-    """The D topology domains of one label: nodes with the same value are in one domain.
+    """The nodes grouped into topology domains by the value of one label.
 
-    `names` are the values, sorted. `rows` are the nodes with the label, domain by domain, and domain `d`
-    begins at `rows[starts[d]]`. `of`, of shape (N,), is the number of each node's domain, or NO_DOMAIN.
+    `names` are the sorted label values. `rows` lists the labelled nodes' indexes by domain, and `starts` has
+    each domain's offset in `rows`. `of` has each node's domain index, or NO_DOMAIN.
     """
 
     names: list[str]
@@ -90,7 +90,7 @@ class Domains(msgspec.Struct, frozen=True):
         return self.rows[self.starts[domain] : end]
 
     def sum_by_domain(self, column: AmountArray) -> AmountArray:
-        """`column`, with one element a node and none negative, added up by domain: shape (D,), exact."""
+        """Sum an array of non-negative per-node amounts for each topology domain, without overflow."""
         if column.dtype != np.object_ and int(column.max()) * len(column) > MAX_INT64_AMOUNT:
             column = column.astype(np.object_)
         sums: AmountArray = np.add.reduceat(column.take(self.rows), self.starts)
@@ -105,7 +105,7 @@ class ImageSpread:
         self._holders: dict[str, int] = {}
 
     def size_times_node_share(self, size: int, image: str) -> int:
-        """`size` times the share of nodes that have `image`, cut as Kubernetes cuts it in floating point."""
+        """Scale an image's size by the fraction of nodes that have it, truncating as Kubernetes does."""
         holders = self._holders.get(image)
         if holders is None:
             holders = self._holders[image] = sum(image in node.images for node in self._cluster)
@@ -113,7 +113,7 @@ class ImageSpread:
 
 
 class ScoreDivisors(NamedTuple):
-    """For each node, its allocatable cpu and memory (at least 1), and whether it has `both`."""
+    """Each node's allocatable cpu and memory (at least 1) for scoring, and whether both are nonzero."""
 
     divisor: AmountArray
     both: NDArray[np.int64]
@@ -196,7 +196,7 @@ class NodeColumns:
         return domains
 
     def allocatable_by_domain(self, key: str) -> AmountArray:
-        """`allocatable`, added up by `domains(key)`: shape (R, D)."""
+        """Sum the allocatable resources for each domain of a topology label: resources by domains."""
         offered = self._offered.get(key)
         if offered is None:
             domains = self.domains(key)
@@ -206,7 +206,7 @@ class NodeColumns:
         return offered
 
     def for_domain(self, key: str, domain: int) -> "NodeColumns":
-        """The nodes of one of `domains(key)`, in the same order and with the same resources."""
+        """Return the columns of the nodes in one topology domain, in the same node and resource order."""
         part = self._parts.get((key, domain))
         if part is None:
             part = self._parts[key, domain] = self.for_rows(self.domains(key).rows_of(domain))
@@ -224,7 +224,7 @@ class NodeColumns:
         )
 
     def memoized(self, compute: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
-        """Return `compute(self, shape, *more)` from a small cache. It must depend on nothing else."""
+        """Call `compute(self, shape, *more)` with caching. The result must depend only on the arguments."""
         key = (compute, shape, *more)
         found: T | None = self._remembered.get(key)
         if found is None:
@@ -240,7 +240,7 @@ class NodeColumns:
         return mask
 
     def map_taints(self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]) -> NDArray[Element]:
-        """Return `judge(taints)` for each node. It is called once for all nodes with the same taints."""
+        """Apply a function to each node's taints, calling it only once per distinct set of taints."""
         return np.array([judge(taints) for taints in self._taints], dtype=dtype)[self._tainted]
 
 

@@ -15,7 +15,7 @@ from ganger.domain.nodes.node_columns import Mask, NodeColumns
 
 
 def nodes_selected_by_pod(columns: NodeColumns, shape: PodShape) -> Mask:
-    """Return the nodes that have the labels which `shape` selects, and meet one of its required terms."""
+    """Return a mask of the nodes that match the Pod's nodeSelector and required node affinity."""
     fit = np.ones(len(columns), dtype=np.bool_)
     for key, value in shape.node_selector:
         fit &= nodes_matching_label(columns, Requirement(key, "In", (value,)))
@@ -25,7 +25,7 @@ def nodes_selected_by_pod(columns: NodeColumns, shape: PodShape) -> Mask:
 
 
 def nodes_with_untolerated_taint(columns: NodeColumns, shape: PodShape) -> Mask:
-    """Return the nodes with a NoSchedule or NoExecute taint that `shape` does not tolerate."""
+    """Return a mask of the nodes with a NoSchedule or NoExecute taint that the Pod does not tolerate."""
     return columns.map_taints(lambda taints: has_untolerated_taint(taints, shape), np.bool_)
 
 
@@ -44,7 +44,7 @@ def has_untolerated_taint(taints: tuple[Taint, ...], shape: PodShape) -> bool:
 
 
 def nodes_matching_term(columns: NodeColumns, term: SelectorTerm) -> Mask:
-    """The nodes that meet all of `term`; none if it requires nothing."""
+    """Return a mask of the nodes that match a node selector term. An empty term matches no node."""
     if not (term.labels or term.fields):
         return np.zeros(len(columns), dtype=np.bool_)
     mask = np.ones(len(columns), dtype=np.bool_)
@@ -82,7 +82,7 @@ def _label_value_predicate(requirement: Requirement) -> Callable[[str], bool]:
 
 
 def _nodes_matching_field(columns: NodeColumns, requirement: Requirement) -> Mask:
-    """The nodes whose fields meet `requirement`; the only field is the name."""
+    """Return a mask of the nodes that meet a `matchFields` requirement. Only the name can match."""
     named = columns.mask_of_names(requirement.values)
     match requirement.key, requirement.operator:
         case key, "In" if key == NODE_NAME_FIELD:

@@ -88,9 +88,9 @@ class NodeTable:
         self._outdated = True
 
     def add_pods(self, node: str, shape: PodShape, peer: Peer | None = None, count: int = 1) -> None:
-        """Count `count` Pods of `shape` on `node`, whether there is such a node or not.
+        """Record `count` equal Pods on `node`, even if no such node exists yet.
 
-        `peer` is what rules of other Pods see of each; None for one that no rule can see.
+        `peer` is the Pod as affinity and spread rules see it; None if no such rule can match it.
         """
         pods = self._pods.get(node)
         if pods is None:
@@ -103,7 +103,7 @@ class NodeTable:
             self.pods_on_nodes.add_pods(node, peer, count)
 
     def remove_pod(self, node: str, shape: PodShape, peer: Peer | None = None) -> None:
-        """Uncount one Pod of `shape` on `node`. Raises CorruptLog if there is none."""
+        """Remove one Pod of this shape from the counts of `node`. Raises CorruptLog if there is none."""
         pods = self._pods.get(node, {})
         left = pods.get(shape, 0) - 1
         if left > 0:
@@ -176,7 +176,7 @@ class NodeTable:
         return self._columns
 
     def update_columns(self) -> None:
-        """Bring the columns up to date, so that the next cycle need not."""
+        """Refresh the node arrays and their usage now, to save the next scheduling cycle that work."""
         if self._outdated:
             self._rebuild_columns()
         self._recompute_stale_usage()
@@ -196,7 +196,7 @@ class NodeTable:
         return copy
 
     def _rebuild_columns(self) -> None:
-        """Make new columns for the nodes as they are now, with the known usage of those that stay."""
+        """Rebuild the node arrays after a node change, preserving the usage of the remaining nodes."""
         old, facts = self._columns, map(self._facts_with_gpu_devices, self._facts.values())
         self._columns = NodeColumns(
             facts, empty_is_domain=self._empty_is_domain, gpu_resources=self._gpu_resources
@@ -235,7 +235,10 @@ class NodeTable:
                 usage.replace_used_amounts(self._used, [*empty, *rows])
 
     def _used_amounts_of_node(self, node: str) -> list[int]:
-        """The column of `node` in `NodeUsage.used`. Running Pods can have more shapes than a cache holds."""
+        """Sum the requests of the Pods on `node`, in the resource order of `NodeUsage.used`.
+
+        This bypasses the per-shape cache, since running Pods can have more shapes than fit into it.
+        """
         used = self._used_with_gpu_devices(node)
         cpu = memory = 0
         for shape, count in self.pods(node).items():

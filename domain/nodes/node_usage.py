@@ -46,13 +46,13 @@ if TYPE_CHECKING:
 
 
 class RequestVector(NamedTuple):
-    """The requests of one Pod of a shape, by the resource columns of the nodes.
+    """The resource requests of one Pod, indexed like the resource arrays of the nodes.
 
-    `columns` are pairs of column and amount; `unknown` are requested resources that no node has. `amounts`
-    and `taken`, both of R + 2, are what it adds to `NodeUsage.used`. `requested` and `scored` are its cpu and
-    memory, as requested and as scores count them: shape (2, 1). `if_offered` are like `columns`, but count
-    only on some nodes (`NodeUsage.nodes_enforcing_resource`): devices serve the resource on the others.
-    `gpus` are those of both that count GPUs.
+    `columns` are pairs of resource index and amount. `unknown` names requested resources that no node has.
+    `amounts` (a list) and `taken` (an array) are the Pod's addition to `NodeUsage.used`. `requested` has its
+    cpu and memory, shape (2, 1); `scored` has them with the defaults that scoring uses. `if_offered` are
+    pairs for resources that DRA devices can serve, checked only on `NodeUsage.nodes_enforcing_resource`.
+    `gpus` are the pairs of `columns` and `if_offered` that request GPUs.
     """
 
     columns: list[tuple[int, int]]
@@ -88,7 +88,7 @@ def request_vector_of(columns: NodeColumns, shape: PodShape) -> RequestVector:
 
 
 class ScoreInput(NamedTuple):
-    """The amounts that resource scores read of n nodes, for one more Pod on each.
+    """The allocatable and used amounts needed to score n nodes for one more Pod.
 
     The first axis is cpu, then memory.
 
@@ -108,7 +108,7 @@ class ScoreInput(NamedTuple):
 
 
 class ScoreInputAt(NamedTuple):
-    """The amounts that resource scores read of one node: `used` without the Pod, `scored` with it."""
+    """The cpu and memory needed to score one node. `used_*` exclude the new Pod, `scored_*` include it."""
 
     cpu: int
     memory: int
@@ -121,24 +121,24 @@ class ScoreInputAt(NamedTuple):
 
 
 class PlacementListener(Protocol):
-    """Counts Pods on nodes, and is informed of each that a NodeUsage assumes or takes off again."""
+    """A counter that is notified whenever a scheduling cycle assumes a Pod on a node or removes one."""
 
     def count_placed_pod(self, peer: Peer, row: int, times: int) -> None:
-        """Count `times` more Pods like `peer` on the node in `row`."""
+        """Add `times` equal Pods to the count of the node at index `row`; a negative number removes."""
 
 
 class NodeCache:
-    """A result for every node, which `NodeUsage.cached` updates when nodes change.
+    """Base class of cached per-node results, which are recomputed only for nodes that changed.
 
-    `_seen` is how many of the `touched` rows it has taken into account. It has no reference to the NodeUsage:
-    the two would keep each other in memory until the garbage collector runs.
+    `_seen` is the number of entries of `NodeUsage.touched` that are already applied. A cache does not refer
+    to its NodeUsage, to avoid a reference cycle.
     """
 
     def __init__(self, usage: "NodeUsage") -> None:
         self._seen = len(usage.touched)
 
     def clone(self) -> Self:
-        """Return this cache for a copy of the NodeUsage, in which nothing was touched yet."""
+        """Return an independent copy of this cache, for a fresh copy of the NodeUsage."""
         other = object.__new__(type(self))
         other.__dict__.update(self.__dict__)
         other._seen = 0
@@ -153,11 +153,11 @@ class NodeCache:
             self._recompute_rows(usage, touched)
 
     def _recompute_rows(self, usage: "NodeUsage", touched: list[int]) -> None:
-        """Compute the nodes in the rows `touched` again. Rows can repeat."""
+        """Recompute the cached results of the changed nodes. A node index may occur several times."""
         raise NotImplementedError
 
     def _unshare_arrays(self) -> None:
-        """Copy the arrays that `_recompute_rows` writes to: until now they are those of the original."""
+        """Copy the mutable arrays, so that a clone no longer shares them with the original cache."""
         raise NotImplementedError
 
 
@@ -237,10 +237,10 @@ class NodeUsage:
         return self.columns.names
 
     def for_domain(self, key: str, domain: int) -> "NodeUsage":
-        """A usage of the nodes in one domain of the label `key`; `domain` is its number in `columns.domains`.
+        """Return a separate NodeUsage for one topology domain, given by its label key and its index.
 
-        What is assumed there is not assumed here. Rules about other Pods still count those on all nodes of
-        this usage.
+        Pods assumed in the result do not change this NodeUsage. Affinity and spread rules still count the
+        Pods outside the domain.
         """
         return self._usage_of_node_subset(
             self.columns.domains(key).rows_of(domain), self.columns.for_domain(key, domain)
@@ -274,18 +274,18 @@ class NodeUsage:
         return copy
 
     def replace_used_amounts(self, used: AmountArray, rows: Iterable[int]) -> None:
-        """Replace `used` by an array that differs in `rows` only."""
+        """Replace the array of used resources, and mark the nodes at the indexes `rows` as changed."""
         self.used = used
         self.touched.extend(rows)
         if np.object_ in (self.allocatable.dtype, used.dtype):
             self._switch_to_big_ints()
 
     def outer_usage_if_unchanged(self) -> "tuple[NodeUsage, Rows] | None":
-        """Return the usage of which this is a part, with its rows there; None if that has changed."""
+        """Return the parent NodeUsage and these nodes' indexes in it; None if it is absent or changed."""
         return None if self.outer is None or len(self.outer[0].touched) > self._outer_touched else self.outer
 
     def copy(self) -> "NodeUsage":
-        """An independent copy, for Pods that no affinity rule sees."""
+        """Return an independent copy. Use it only for Pods that no affinity rule matches."""
         copy = NodeUsage(self.columns, self.used.copy(), self.ports, self.pods_on_nodes, self.profile)
         self._shares_ports = copy._shares_ports = True
         copy._reserved = self._reserved
@@ -298,7 +298,7 @@ class NodeUsage:
         return filled
 
     def assume_one_pod_per_row(self, rows: Rows, shape: PodShape) -> None:
-        """Assume one Pod on each of the distinct `rows`; `shape` must have no peer or host ports."""
+        """Assume one Pod on each given node. Only for distinct nodes, and no host ports or Pod rules."""
         taken = self.request_vector(shape).taken[:, np.newaxis]
         self.used[:, rows] += taken
         self.touched.extend(rows.tolist())
@@ -313,17 +313,17 @@ class NodeUsage:
         return ask
 
     def usage_per_pod(self, shape: PodShape) -> AmountArray:
-        """Return what one Pod of `shape` adds to `used`: shape (R + 2,), in a type that cannot overflow."""
+        """Return the amounts that one Pod adds to a node's usage, as an array that cannot overflow."""
         taken = self.request_vector(shape).taken
         return taken.astype(np.object_, copy=False) if self.uses_big_ints else taken
 
     def free(self, column: int, rows: Rows | slice = slice(None)) -> AmountArray:
-        """Return the free amount of a resource on `rows`; negative where a node is overcommitted."""
+        """Return each given node's free amount of one resource; negative if it is overcommitted."""
         free: AmountArray = self.allocatable[column][rows] - self.used[column][rows]
         return free if self._reserved is None else free - self._reserved[column][rows]
 
     def nodes_enforcing_resource(self, column: int, rows: Rows | slice = slice(None)) -> Mask:
-        """Return the `rows` where a resource that DRA devices can serve is checked as a plain amount."""
+        """Return a mask of the nodes that check a resource by its amount, instead of by DRA devices."""
         offered: Mask = self.allocatable[column][rows] > 0
         if self.columns.resources[column] == GPU_DEVICES:
             offered &= self._reserved is not None and self._reserved[column][rows] > 0
@@ -337,9 +337,9 @@ class NodeUsage:
         return self.columns.mask_of_names(self.ports.conflicting_nodes(shape.host_ports))
 
     def count_fitting_pods(self, shape: PodShape, rows: Rows | slice, limit: int) -> NDArray[np.int64]:
-        """Count how many more Pods of `shape` fit on each of `rows` by resources and ports, up to `limit`.
+        """Count how many more equal Pods fit on each given node, up to `limit`.
 
-        Only filters that are on count.
+        Only resources and host ports are checked, each only if its filter plugin is enabled.
         """
         ask = self.request_vector(shape)
         if self._allows_overcommit:
@@ -375,7 +375,7 @@ class NodeUsage:
     def score_input(
         self, shape: PodShape, rows: Rows | slice, placed: NDArray[np.int64] | int = 0
     ) -> ScoreInput:
-        """Return the amounts that score one more Pod of `shape` on `rows`, after `placed` others."""
+        """Return the amounts needed to score nodes for a Pod, with `placed` equal Pods added first."""
         ask, shares = self.request_vector(shape), self.columns.shares
         counts: AmountArray = np.arange(2)[:, np.newaxis] + placed  # without the Pod, and with it
         if self.uses_big_ints:
@@ -396,7 +396,7 @@ class NodeUsage:
         )
 
     def score_input_at(self, shape: PodShape, row: int) -> ScoreInputAt:
-        """Return the amounts that score one more Pod on a single node, without numpy."""
+        """Return the cpu and memory amounts needed to score a single node for one more Pod."""
         # pods, cpu, memory, others; of what is used, then cpu and memory as scores count them
         _, more_cpu, more_memory, *_, scored_cpu, scored_memory = self.request_vector(shape).amounts
         _, cpu, memory, *_ = self.allocatable[:, row].tolist()
@@ -418,7 +418,10 @@ class NodeUsage:
     def assume_all(
         self, rows: Sequence[int], shape: PodShape, informed: PlacementListener | None = None
     ) -> None:
-        """Assume a Pod of `shape` on each of `rows`, which can repeat; `informed` has counted them."""
+        """Assume one Pod on each node in `rows`; a node that is listed twice gets two.
+
+        All listeners are notified except `informed`, which has already counted these Pods.
+        """
         if self.claims is not None and shape.claimant is not None:
             for row in rows:
                 self.claims.reserve(shape.claimant, row)
@@ -430,9 +433,9 @@ class NodeUsage:
                 ports.reserve(self.columns.names[row], shape.host_ports)
 
     def reserve(self, row: int, shape: PodShape) -> None:
-        """Reserve resources for a Pod of `shape` that is nominated to the node in `row`.
+        """Reserve resources for a nominated Pod on the node at index `row`.
 
-        Another Pod fits there only if it does both with this one and without it.
+        Other Pods must then pass the filters on that node both with and without the nominated Pod.
         """
         self.reserve_all({row: 1}, shape)
         if shape.peer is not None:
@@ -451,7 +454,7 @@ class NodeUsage:
             self._copy_ports_if_shared().reserve(self.columns.names[row], shape.host_ports)
 
     def forget(self, row: int, shape: PodShape) -> None:
-        """Take an assumed Pod off its node. Of Pods with claims, the last one must be taken off first."""
+        """Remove an assumed Pod from its node. Remove Pods with claims in reverse order of placement."""
         if self.claims is not None and shape.claimant is not None:
             self.claims.unreserve(shape.claimant, row)
             shape = shape.without_claims
@@ -460,10 +463,10 @@ class NodeUsage:
             self._copy_ports_if_shared().release(self.columns.names[row], shape.host_ports)
 
     def forget_all(self, counts: Mapping[int, int], shape: PodShape) -> None:
-        """Take Pods of `shape` off their nodes, so many for each row.
+        """Remove equal Pods, assumed or running, from nodes. `counts` has their number by node index.
 
-        They need not have been assumed. If rules about other Pods apply, `shape` must have the peer under
-        which these Pods are in `pods_on_nodes`.
+        If affinity or spread rules apply, `shape.peer` must be the Peer that `pods_on_nodes` has for these
+        Pods.
         """
         taken = self.usage_per_pod(shape)
         self.used[:, list(counts)] -= taken[:, np.newaxis] * np.array(list(counts.values()))
@@ -478,7 +481,7 @@ class NodeUsage:
                 self._notify_listeners(shape.peer, row, -count)
 
     def get_or_add_listener(self, make: Callable[["NodeUsage", PodShape], W], shape: PodShape) -> W:
-        """Return the listener of `shape`, made once. It also counts the Pods placed before that."""
+        """Return the placement listener of a Pod shape. A new one is notified of earlier placements."""
         listener = self._listeners.get(shape)
         if listener is None:
             listener = self._listeners[shape] = make(self, shape)
@@ -492,7 +495,10 @@ class NodeUsage:
         return self.ports
 
     def cached(self, make: Callable[["NodeUsage", A], K], about: A) -> K:
-        """Return the updated cache `make(self, about)`. The least recently used one is dropped first."""
+        """Return an up-to-date per-node cache, built by `make(self, about)` on first use.
+
+        If there are too many caches, the least recently used one is dropped.
+        """
         cache: K | None = self._caches.pop((make, about), None)
         if cache is None:
             cache = self._inherit_cache(make, about)
@@ -505,7 +511,7 @@ class NodeUsage:
         return cache
 
     def _inherit_cache(self, make: Callable[["NodeUsage", A], K], about: A) -> K | None:
-        """A copy of the same cache of the original; None if that has changed since this copy was made."""
+        """Clone a cache from the NodeUsage that this was copied from; None if it is absent or changed."""
         if self._copied_from is None:
             return None
         original, touched = self._copied_from

@@ -56,9 +56,9 @@ _FEW_NODES: Final = 16
 
 
 def place_pods(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
-    """Assume up to `count` Pods of `shape` in `usage` and return the row of each, in order.
+    """Assume up to `count` equal Pods, each on the best node, and return the node indexes in order.
 
-    There are fewer rows if no more Pods fit.
+    The list is shorter than `count` if not all Pods fit.
     """
     if usage.claims is not None and shape.claimant is not None:
         return _place_pod_with_claims(usage, shape) if count else []
@@ -91,9 +91,9 @@ def _place_pod_with_claims(usage: NodeUsage, shape: PodShape) -> list[int]:
 
 
 def _place_pods_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
-    """Assume a few Pods, each on the node that is then the best, and return their rows.
+    """Assume a few Pods in turn, each on the currently best node, and return the node indexes.
 
-    The ranking stays for the next time that the shape is tried.
+    The node ranking stays cached for later Pods of the same shape.
     """
     ranking = usage.cached(NodeRanking, shape)
     placed: list[int] = []
@@ -105,7 +105,7 @@ def _place_pods_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> lis
 
 
 def _rows_for_next_pods(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
-    """The rows of the next placements, as many as follow from one look at the nodes; none if none fits."""
+    """Return node indexes for as many Pods as one scoring pass can place; empty if no Pod fits."""
     rows = np.flatnonzero(feasible_nodes(usage, shape))
     if len(rows) == 0 or (len(rows) == 1 and count == 1):
         return list(map(int, rows))
@@ -135,11 +135,10 @@ def _resource_scores(usage: NodeUsage, shape: PodShape, rows: Rows) -> Numbers:
 
 
 def _count_placements_before_rescore(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> int:
-    """Count the placements on `nodes` that are made before the scores of other nodes change.
+    """Count how many of the planned placements are valid before all nodes must be scored again.
 
-    Scores for taints and node affinity are relative to the highest raw score of all nodes on which the Pod
-    fits. That changes when the last node with this raw score is full. `fills` says which placements fill
-    their node.
+    Taint and node affinity scores are normalized by the highest raw score of all feasible nodes, so they
+    change once the last node with that score is full. `fills` marks the placements that fill their node.
     """
     valid = len(nodes)
     for plugin, numbers in zip(FACTS_SCORES, eligible.raw, strict=True):
@@ -169,9 +168,9 @@ def _count_placements_before_rescore(eligible: Eligibility, rows: Rows, nodes: N
 def _place_with_inter_pod_rules(
     usage: NodeUsage, shape: PodShape, counts: TopologyCounts, count: int
 ) -> list[int]:
-    """Assume up to `count` Pods of `shape` in `usage` and return the row of each, in order.
+    """Assume up to `count` Pods that are subject to affinity or spread rules; return their node indexes.
 
-    `counts` are the topology counts for `shape`. They are updated at each step, `usage` once at the end.
+    The Pod counts per topology domain are updated after each Pod, the node usage once at the end.
     """
     assert shape.peer is not None
     eligible, weights = node_eligibility(usage, shape), usage.profile.weights
@@ -193,7 +192,7 @@ def _place_with_inter_pod_rules(
 
 
 class _FeasibleNodes:
-    """The nodes on which the next Pod fits, and what stays the same as long as these do."""
+    """The nodes on which the next Pod fits, with scoring data that is cached until that set changes."""
 
     def __init__(self, eligible: Eligibility, counts: TopologyCounts, mask: Mask, weights: Weights) -> None:
         self.mask = mask
@@ -206,7 +205,7 @@ class _FeasibleNodes:
         ]
 
     def best_row(self, points: Numbers) -> int:
-        """The row with the best total score; `points` are those for resources, of all nodes."""
+        """Return the index of the best-scoring feasible node, given the resource scores of all nodes."""
         if len(self.rows) == 1:
             return int(self.rows[0])
         total = points.take(self.rows)
@@ -221,7 +220,7 @@ class _FeasibleNodes:
 class _LookAhead:
     """Precomputed resource fit and scores of each node, for the next Pods of a shape.
 
-    `open` are the nodes of `allowed` on which one more fits, `points` its scores there.
+    `open` marks the allowed nodes on which one more Pod fits. `points` has each node's score for that Pod.
     """
 
     def __init__(self, usage: NodeUsage, shape: PodShape, allowed: Mask, count: int) -> None:
@@ -258,7 +257,7 @@ class _LookAhead:
         self.points[row] = deeper[placed - _LOOKAHEAD_PODS]
 
     def _resource_scores_for_nth_pod(self, rows: Rows, steps: Numbers) -> Numbers:
-        """Return the score of Pod number `steps`, counted from 0, on the nodes in `rows`."""
+        """Return each given node's resource score for a Pod, with `steps` equal Pods added before it."""
         return score_by_usage(self._usage, self._shape, rows, placed=steps)
 
 
@@ -276,10 +275,10 @@ class _LookAhead:
 
 
 class NodeRanking(NodeCache):
-    """The scores of the nodes of `usage`, at least one, for Pods of `shape`, which has no host ports.
+    """The cached scores of all nodes for one Pod shape. Needs at least one node, and no host ports.
 
-    Rules about other Pods are never looked at, even if some apply now: a ranking can be handed on to a
-    NodeUsage in which none do.
+    It always ignores inter-Pod affinity and spread rules, so that a copy of the NodeUsage without such rules
+    can reuse it.
     """
 
     def __init__(self, usage: NodeUsage, shape: PodShape) -> None:
@@ -298,12 +297,12 @@ class NodeRanking(NodeCache):
         self._score_all()
 
     def best_row(self) -> int | None:
-        """The row of the best node, of equal ones the first; None if the Pod fits on none."""
+        """Return the index of the best-scoring node, the first on a tie; None if the Pod fits nowhere."""
         row = int(self._total.argmax())
         return row if self._total[row] > _DOES_NOT_FIT else None
 
     def total_scores(self, rows: Rows) -> Points:
-        """The scores of `rows`, if other filters leave only these of the nodes on which the Pod fits."""
+        """Return the total scores of the given nodes, normalized as if only they were feasible."""
         return self._points[rows] + score_by_node_properties(self._eligible, rows, self._weights)
 
     def _score_all(self) -> None:

@@ -14,16 +14,16 @@ from ganger.domain.nodes.node_columns import NodeColumns, Rows
 
 
 class PodCountsByRow(NamedTuple):
-    """The rows of the nodes on which some Pods are, and how many are on each."""
+    """Parallel arrays of node indexes and the number of Pods on each of these nodes."""
 
     rows: Rows
     counts: NDArray[np.int64]
 
 
 class PodsOnNodes:
-    """The Pods on nodes by Peer, and the labels of namespaces; mutable, owned by one node table.
+    """Pod counts per node and namespace labels, for affinity and spread rules. Owned by one NodeTable.
 
-    A node that Pods are on need not exist.
+    Pods are also counted on nodes that do not exist.
     """
 
     def __init__(self) -> None:
@@ -64,11 +64,11 @@ class PodsOnNodes:
         self._places.pop(peer, None)
 
     def distinct_pod_peers(self, *, with_terms: bool = False) -> Iterator[Peer]:
-        """Yield what affinity rules see of the Pods on nodes, each Peer once; or only those with rules."""
+        """Yield each distinct Peer of the placed Pods; with `with_terms`, only those with affinity terms."""
         return iter(self._with_terms if with_terms else self._nodes)
 
     def counts_by_row(self, peer: Peer, columns: NodeColumns) -> PodCountsByRow:
-        """Return the rows of `columns` that have Pods like `peer`, with their counts. It is cached."""
+        """Return the indexes of the nodes that run Pods like `peer`, with the Pod counts. Cached."""
         known = self._places.get(peer)
         if known is None or known[0] is not columns:
             known = self._places[peer] = (columns, _to_counts_by_row(self._counts_by_node(peer), columns))

@@ -14,7 +14,7 @@ from ganger.domain.nodes.node_columns import AmountArray
 
 
 def count_pods_that_fit(resources: Iterable[tuple[int, int]]) -> int:
-    """Count the Pods that fit on one node, by pairs of free amount and request. One must be requested."""
+    """Count the Pods that fit on a node, given (free, requested) per resource. Needs a request above 0."""
     return max(min(free // request for free, request in resources if request), 0)
 
 
@@ -27,7 +27,7 @@ def count_pods_that_fit_per_node(
 
 
 class NodeRoom(NamedTuple):
-    """The number of equal Pods that fit on `node`. If it `is_closed`, a taint or a cordon bars them."""
+    """How many equal Pods fit on a node, now and if empty. `is_closed`: a taint or cordon bars them."""
 
     node: NodeFacts
     domain: str

@@ -31,7 +31,7 @@ from ganger.domain.nodes.topology_counts import relevant_topology_counts
 class Scores(msgspec.Struct, frozen=True):
     """The scores of n feasible nodes, 0 to 100 for each plugin, and their weighted total.
 
-    `rows` are the nodes, rising; `points` by the name of the plugin and `total` are in their order.
+    `rows` are the node indexes, ascending. `points` (by plugin name) and `total` follow that order.
     """
 
     rows: Rows
@@ -49,7 +49,7 @@ def plugin_weight(plugin: Score, weights: Weights) -> int:
 
 
 def score_nodes(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
-    """Score `rows`, which must be all feasible nodes: some plugins weigh them against each other."""
+    """Score nodes with every plugin. Pass all feasible nodes, since some scores are normalized."""
     by_plugin = _claim_points_by_plugin(usage, shape, rows)
     shape = shape.without_claims
     eligible, around = node_eligibility(usage, shape), relevant_topology_counts(usage, shape)
@@ -76,7 +76,7 @@ def score_nodes(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
 
 
 def _claim_points_by_plugin(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Points]:
-    """The points of those plugins about claims that have something to check for the Pod."""
+    """Return the node scores of each volume or device plugin that applies to the Pod, by plugin name."""
     if usage.claims is None or shape.claimant is None or not len(rows):
         return {}
     raw = usage.claims.scores(shape.claimant, rows)
@@ -84,7 +84,7 @@ def _claim_points_by_plugin(usage: NodeUsage, shape: PodShape, rows: Rows) -> di
 
 
 def score_by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
-    """The part of the total that depends on volumes and devices, for all feasible nodes `rows`."""
+    """Return each feasible node's weighted sum of the volume and device scores."""
     found, weights = _claim_points_by_plugin(usage, shape, rows), usage.profile.weights
     weighted = (
         found[each.name] * plugin_weight(each, weights) for each in CLAIM_SCORES if each.name in found
@@ -95,7 +95,7 @@ def score_by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
 def score_by_usage(
     usage: NodeUsage, shape: PodShape, rows: Rows | slice = slice(None), placed: Points | int = 0
 ) -> Points:
-    """Return the resource part of the total score for one more Pod on `rows`, after `placed` others."""
+    """Return each node's weighted resource score for a Pod, with `placed` equal Pods added first."""
     load, ask, profile = usage.score_input(shape, rows, placed), usage.request_vector(shape), usage.profile
     first, *others = USAGE_SCORES
     points = first.points(load, ask, profile) * plugin_weight(first, profile.weights)
@@ -107,7 +107,7 @@ def score_by_usage(
 
 
 def score_by_usage_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
-    """Return the resource part of one node's score. Python's integers cost a tenth of what arrays do."""
+    """Return one node's weighted resource score, using plain integers, ten times faster than numpy."""
     points = (
         None if usage.uses_big_ints else _sum_usage_scores_at(usage.score_input_at(shape, row), usage.profile)
     )

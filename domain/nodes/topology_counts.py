@@ -38,7 +38,7 @@ Numbers = NDArray[np.int64]
 
 
 def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts | None":
-    """The counts for `shape` in `usage`; None if no rule about other Pods makes a difference to it."""
+    """Return the Pod counts per topology domain; None if no affinity or spread rule affects the Pod."""
     if shape.peer is None:
         return None
     counts = topology_counts_of(usage, shape)
@@ -46,7 +46,7 @@ def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCoun
 
 
 def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
-    """Return the counts for `shape`, which must have a peer. `usage` updates them as Pods are placed."""
+    """Return the per-domain Pod counts for a shape, kept current as Pods are placed. Needs `shape.peer`."""
     return usage.get_or_add_listener(_build_topology_counts, shape)
 
 
@@ -58,9 +58,10 @@ def _build_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts
 
 
 class DomainCounts:
-    """A number for each of D topology domains, such as its matching Pods, and so for each of N nodes.
+    """A counter per topology domain, such as of matching Pods, readable by domain or by node.
 
-    `domains` is the domain of each node, -1 for none. Only Pods on nodes in `counted` count; None means all.
+    `domains` has each node's domain index, -1 for none. The mask `counted` limits the nodes whose Pods count;
+    None means all.
     """
 
     def __init__(self, domains: NDArray[np.intp], size: int, counted: Mask | None = None) -> None:
@@ -105,9 +106,11 @@ class DomainCounts:
 
 
 class SpreadCounts(NamedTuple):
-    """A spread constraint and the Pods that it counts. `keyed` are the nodes that have the labels of all
-    constraints of its kind, `eligible` the domains with a node that counts. `own` is 1 if the Pod counts
-    itself."""
+    """A topology spread constraint with its count of matching Pods per domain.
+
+    `keyed` marks the nodes that have the topology labels of all hard constraints, or of all soft ones if this
+    is soft. `eligible` lists the domains with a counted node. `own` is 1 if the Pod matches its own selector.
+    """
 
     constraint: SpreadConstraint
     tally: DomainCounts
@@ -120,7 +123,7 @@ class SpreadCounts(NamedTuple):
 
 
 class TopologyCounts:
-    """The counts for Pods of one `shape`, among the Pods on nodes and those that a cycle has assumed.
+    """The per-domain counts of running and assumed Pods that a Pod's affinity and spread rules need.
 
     - `needed`, `avoided`: Pods that match each required affinity term, or anti-affinity term, of the shape.
     - `hard`, `soft`: Pods that each of its spread constraints counts.
@@ -171,7 +174,7 @@ class TopologyCounts:
                     tally.add(places, weight)
 
     def for_rows(self, rows: Rows) -> "TopologyCounts":
-        """The same counts for the nodes in `rows` alone, which then are rows 0, 1, …
+        """Return a copy of the counts for a subset of the nodes, which are renumbered from 0.
 
         Pods on other nodes still count. Source: kube-scheduler 1.37, PodTopologySpread and InterPodAffinity
         within a placement (KEP-5732).
@@ -199,7 +202,7 @@ class TopologyCounts:
 
     @property
     def affects_placement(self) -> bool:
-        """Whether the counts can change what is feasible or best, now or after a placement of the shape."""
+        """Whether affinity or spread rules can affect where this Pod, or the next equal one, is placed."""
         tallies = [*self.repelled.values(), *self.preferred_counts.values()]
         own = bool(self.hard or self.soft or self.needed or self.avoided)
         return (
@@ -218,7 +221,7 @@ class TopologyCounts:
         return shares
 
     def _increments_by_own_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """Yield the counts that a Pod like `peer` changes under this shape's rules, and by how much."""
+        """Yield (counter, increment) for each rule of the incoming Pod that matches the Pod `peer`."""
         terms = self._terms
         if terms.affinity and self._matches_all_terms(terms.affinity, peer):
             yield from ((tally, 1) for tally in self.needed)
@@ -233,7 +236,7 @@ class TopologyCounts:
                 yield tally, 1
 
     def _increments_by_peer_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """Yield the counts that the rules of `peer` change for this shape, and by how much.
+        """Yield (counter, increment) for each rule of the Pod `peer` that matches the incoming Pod.
 
         A required affinity term counts as a preference with the weight hardPodAffinityWeight.
         """
@@ -264,10 +267,10 @@ class TopologyCounts:
 def _build_spread_counts(
     columns: NodeColumns, shape: PodShape, constraints: list[SpreadConstraint]
 ) -> list[SpreadCounts]:
-    """Counts for `constraints`, which are all the hard or all the soft ones of `shape`.
+    """Create empty per-domain counters for all hard, or all soft, spread constraints of a Pod.
 
-    A node without the label of one of them counts for none. For soft constraints over hosts, every host
-    counts, whether or not the Pod could be there. Source: kube-scheduler 1.37, PodTopologySpread.
+    A node that lacks any of their topology labels is not counted. For a soft hostname constraint, every host
+    counts, even one that the Pod cannot use. Source: kube-scheduler 1.37, PodTopologySpread.
     """
     assert shape.peer is not None
     keyed = np.ones(len(columns), dtype=np.bool_)

@@ -16,7 +16,7 @@ from ganger.domain.workloads.read_kinds.events import (
     is_eviction_event,
     stored_event_key,
 )
-from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, trim_message
+from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, trim_message
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.domain.workloads.reporters.karpenter import NODE_CLAIM_EVENT_NAMESPACE, is_failed_launch
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
@@ -36,7 +36,7 @@ _SECRET_KIND_WORDS: Final = ("Certificate", "Secret")
 
 
 class _Slot(NamedTuple):
-    """One of the few places for an object's Events in the log. The names and types are in users' stores."""
+    """A stored Kubernetes Event, in one of an object's few slots. Persisted: do not change the fields."""
 
     number: int
     event: str
@@ -48,9 +48,10 @@ class _Slot(NamedTuple):
 
 
 def is_worth_storing(event: TrimmedEvent) -> bool:
-    """Whether `event` is from an autoscaler, or a warning or an eviction of a Pod, a claim or a job.
+    """Return whether to store a Kubernetes Event: an autoscaler's, a warning, or an eviction.
 
-    Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
+    It must be about a Pod, a claim or a possible job, such as any custom resource. FailedScheduling is
+    skipped, since the log already has it as a verdict.
     """
     about = _involved_object(event)
     # Kubernetes lets a user write an Event about an object of another namespace.
@@ -73,12 +74,12 @@ def is_worth_storing(event: TrimmedEvent) -> bool:
 
 
 def may_be_worth_storing(event: TrimmedEvent) -> bool:
-    """Return whether `event` is stored at least if its object has a warning, or is a Pod that waits."""
+    """Return whether a Kubernetes Event may be stored, if only to end a warning or explain a slow start."""
     return is_worth_storing(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
 
 
 def _involved_object(event: TrimmedEvent) -> EventObjectRef:
-    """Return the object of `event`. A NodeClaim goes by its name, which is all that a Pod's Event has."""
+    """Return the object that an Event is about. A NodeClaim is identified by name, as in Pod Events."""
     about = event.subject_ref
     if about.namespace or not is_failed_launch(about.kind, event.reason):
         return about
@@ -86,7 +87,10 @@ def _involved_object(event: TrimmedEvent) -> EventObjectRef:
 
 
 class EventSlots:
-    """The stored Events of all objects. `subjects_of` gives the objects whose history shows an Event."""
+    """Stores a limited number of Kubernetes Events per object.
+
+    The callback `subjects_of` returns the objects in whose history an Event is listed.
+    """
 
     def __init__(self, journal: Journal, subjects_of: Callable[[EventObjectRef], tuple[str, ...]]) -> None:
         self._subjects_of = subjects_of
@@ -99,14 +103,17 @@ class EventSlots:
         return iter(self._about)
 
     def may_resolve_stored_warning(self, event: TrimmedEvent) -> bool:
-        """Whether `event` reports a success, and its object has a stored Event that this may end."""
+        """Return whether an Event reports a success for an object that has a stored Event."""
         about = event.subject_ref
         if event.reason not in SUCCESSES or event.metadata.namespace not in (None, about.namespace):
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 
     def put(self, event: TrimmedEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
-        """Store `event`, unless all its slots have newer ones. `at` is its time if it has none."""
+        """Store a Kubernetes Event and yield the log changes, unless newer Events fill its slots.
+
+        `at` is used if the Event has no timestamp.
+        """
         about, name = _involved_object(event), validate_indexable_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
         for each in (stored_event_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
@@ -131,7 +138,7 @@ class EventSlots:
         key = stored_event_key(*place, number)
         notes = event.metadata.annotations or {}
         eviction = {field: notes[each][:253] for each, field in EVICTION_ANNOTATIONS.items() if each in notes}
-        body = encode_within_limit(
+        body = encode_within_size_limit(
             {
                 "about": {"kind": about.kind, "name": about.name, "uid": place[1]},
                 "by": event.reporter,
@@ -170,10 +177,10 @@ class EventSlots:
 
 
 def _choose_slot(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:
-    """The slot that `new` takes; None if the log needs no event for it.
+    """Return the slot number in which to store a Kubernetes Event; None to skip the Event.
 
-    A repetition is logged once the Event is twice as old as when it was last logged: after a minute at the
-    soonest, and after an hour at the latest. Other words in the same Event wait for a minute.
+    A repeated Event is stored again once its age has doubled, but after at least a minute and at most an
+    hour. A changed message is stored after a minute.
     """
     if logged := next((each for each in slots if each.event == new.event), None):
         age = logged.last - logged.since if logged.digest == new.digest else 0

@@ -20,14 +20,14 @@ _decode_page: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class JournalPage(NamedTuple):
-    """Changes in bytes. A page that is `complete` replaces all pages before it."""
+    """A serialized batch of dictionary changes. If `complete`, it is a snapshot replacing earlier pages."""
 
     body: bytes
     complete: bool
 
 
 class JournaledDict(Generic[Key, Value]):
-    """A dictionary that notes its changes in `changes`, if that is a list. A removal has the value None.
+    """A dictionary that appends each change to an optional list. A removal is recorded as None.
 
     Values must be replaced, never changed in place.
     """
@@ -68,7 +68,10 @@ class JournaledDict(Generic[Key, Value]):
 
 
 class Journal:
-    """Named dictionaries as they were after `pages`. With None, they are empty and note no changes."""
+    """A set of named dictionaries, restored from stored pages of changes, that records new changes.
+
+    If `pages` is None, the dictionaries start empty and no changes are recorded.
+    """
 
     def __init__(self, pages: Iterable[bytes] | None = None) -> None:
         self._notes = pages is not None

@@ -15,9 +15,9 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.trimming.observed_manifests import (
-    check_readable,
     digest_of,
     validate_indexable_name,
+    validate_parsable,
 )
 from ganger.domain.workloads.trimming.verdicts import ReportedVerdict
 
@@ -41,7 +41,10 @@ class KnownObject(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class KnownObjects:
-    """The observed objects, `known` by kind and key. `on_gone` gives the events before a deletion."""
+    """Remembers the last state of each observed object, and yields Added, Updated and Deleted events.
+
+    The callback `on_gone` returns further events to log just before a deletion.
+    """
 
     def __init__(self, journal: Journal, on_gone: Callable[[Kind, str], Iterable[Payload]]) -> None:
         self.known = journal.open_dict("known", tuple[str, str], KnownObject)
@@ -65,7 +68,7 @@ class KnownObjects:
 
     def validate_manifest(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
         self.manifests.check(kind.name, validate_indexable_name(key), body)
-        check_readable(kind, key, body)
+        validate_parsable(kind, key, body)
 
     def forget(self, kind: Kind, key: str) -> Iterator[Payload]:
         """Forget an object other than a Pod, and yield its Deleted event if it was known."""

@@ -40,7 +40,7 @@ class _WithSpec(msgspec.Struct, gc=False):
 
 
 class _Template(NamedTuple):
-    """The spec of a Pod without its node and its group, in the forms that are needed of it."""
+    """A Pod spec without node and group, as JSON: whole, by field, and without images."""
 
     body: bytes
     fields: dict[str, msgspec.Raw]
@@ -54,9 +54,9 @@ _decode_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 class EncodedPod:
-    """The parts of the manifest of `pod`. `digest` shows a change of all but its node and its status.
+    """A Pod encoded for the log, with a digest that detects changes other than of its node or status.
 
-    Digests are in users' stores. With another formula, a recorder would log each Pod again.
+    Digests are persisted, so changing the formula would make a recorder log every Pod again.
     """
 
     __slots__ = ("_metadata", "_pod", "_template", "digest")
@@ -73,7 +73,7 @@ class EncodedPod:
         self.digest = digest_of(b"[%b,%b]%b" % (self._metadata, _encode(group), self._template.body))
 
     def checked_manifest(self) -> msgspec.Raw:
-        """The manifest for the log. Raises what reading it there would raise."""
+        """Return the Pod's JSON manifest for the log. Raises if it could not be read back from there."""
         pod, template = self._pod, self._template
         spec: dict[str, object] = {**template.fields}
         if pod.spec.node_name is not None:
@@ -96,7 +96,7 @@ class EncodedPod:
 
 @lru_cache(maxsize=1024)
 def _parse_template(sent: bytes) -> _Template:
-    """Parse and trim a Pod spec. Parts of `sent` can be as the API server wrote them, untrimmed."""
+    """Parse a Pod spec from JSON, and trim it to the fields that ganger reads."""
     spec = _decode_spec(b'{"spec":%b}' % sent).spec  # so that an error has the whole path
     body = canonical_json(spec)
     for container in (*(spec.containers or ()), *(spec.init_containers or ())):
@@ -112,7 +112,7 @@ def _validate_template_once(template: bytes) -> None:
 
 @lru_cache(maxsize=256)
 def encode_status(phase: str, start_time: str | None) -> msgspec.Raw:
-    """The status for the log. Raises ValueError if `start_time` is no time."""
+    """Encode a Pod's phase and start time as JSON. Raises ValueError if the time is invalid."""
     if start_time is None:
         return msgspec.Raw(canonical_json({"phase": phase}))
     parse_rfc3339(start_time)
@@ -120,7 +120,7 @@ def encode_status(phase: str, start_time: str | None) -> msgspec.Raw:
 
 
 def _has_well_formed_metadata(pod: TrimmedPod) -> bool:
-    """Whether all but the Pod's template is as API servers write it, so that it needs no further check."""
+    """Return whether the Pod's name, times and counters are well formed, so validation can be skipped."""
     metadata, group = pod.metadata, pod.spec.scheduling_group
     return bool(
         (pod.api_version, pod.kind) == ("v1", "Pod")
@@ -153,7 +153,7 @@ def _is_canonical_time(text: str | None) -> bool:
 
 
 def with_device_overhead(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
-    """Return the Pod's manifest with what its devices take of the node as overhead; None if nothing."""
+    """Return the Pod's manifest with its devices' node resources added to overhead; None if it has none."""
     entries = pod.status.extra_node_allocatable_resources
     if not entries or not pod.spec.node_name:
         return None
@@ -200,9 +200,10 @@ _decode = msgspec.json.Decoder(_Pod).decode
 def unlogged_pod_times(
     pod: TrimmedPod, source: Source, known: KnownObject | None, *, has_conditions: bool
 ) -> PodTimes | None:
-    """Return when `pod` was scheduled and finished, if the log lacks that. Decodes `source` if needed.
+    """Return when a Pod was scheduled and finished; None if the log needs neither time.
 
-    `has_conditions` is false if the reader of `pod` may have left them out.
+    The raw object is decoded if needed. `has_conditions` is false if `pod` may have been decoded without its
+    conditions.
     """
     status = pod.status
     has_ended = status.phase in TERMINAL_PHASES and (known is None or known.phase != status.phase)

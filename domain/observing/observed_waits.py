@@ -32,9 +32,10 @@ _PATH_OF_REASON: Final = ("fieldsV1", "f:status", "f:conditions", 'k:{"type":"Po
 
 
 class _PendingPod(NamedTuple):
-    """A pending Pod. `names` are the key and the owners that its Workload can have.
+    """A pending Pod and the time since which it has waited.
 
-    `own` is its wait without Kueue, and `told` that in the log; both are None while it has gates.
+    `names` are the key and owner uids by which its Kueue Workload is found. `own` is its wait ignoring Kueue,
+    and `told` the wait last logged; both are None while it has scheduling gates.
     """
 
     names: tuple[str, ...]
@@ -43,14 +44,14 @@ class _PendingPod(NamedTuple):
 
 
 class _AdmittedWorkload(NamedTuple):
-    """`names` are the key of the Workload, and the uids of its owners."""
+    """A Workload that Kueue has admitted. `names` has its key and the uids of its owners."""
 
     names: tuple[str, ...]
     created: str | None
 
 
 class ObservedWaits:
-    """Tracks the waits of pending Pods. `schedules` gives the scheduler names for which ganger decides."""
+    """Tracks since when each pending Pod of ganger's schedulers has waited for a node."""
 
     def __init__(self, journal: Journal, schedules: Callable[[], Sequence[str]]) -> None:
         self._schedules = schedules
@@ -63,7 +64,7 @@ class ObservedWaits:
             self._workloads_with.add(key, workload.names)
 
     def put_pod(self, key: str, pod: TrimmedPod, source: Source, at: int) -> Wait | None:
-        """Record `pod`, and return its wait if that has changed."""
+        """Record a Pod, and return since when it has waited; None if unchanged or not waiting."""
         spec, before = pod.spec, self._pods.get(key)
         is_pending = not spec.node_name and pod.status.phase not in TERMINAL_PHASES
         if not is_pending or (spec.scheduler_name or DEFAULT_SCHEDULER) not in self._schedules():
@@ -120,7 +121,7 @@ class ObservedWaits:
 
 
 class _NameIndex:
-    """The keys of objects, by each of their names."""
+    """An index from names to the keys of the objects that have them."""
 
     def __init__(self) -> None:
         self._keys: dict[str, set[str]] = {}
@@ -140,7 +141,7 @@ class _NameIndex:
 
 
 def _wait_of_first_seen_pod(pod: TrimmedPod, source: Source, at: int) -> Wait:
-    """The wait of a Pod that has no gates now, and of whose past nothing was observed."""
+    """Estimate since when an ungated Pod has been schedulable, when it is observed for the first time."""
     generation, created = pod.metadata.generation, _parse_plausible_time(pod.metadata.creation_timestamp, at)
     if generation == 1:  # its spec has never changed
         return Wait(since=created)
@@ -152,7 +153,7 @@ def _wait_of_first_seen_pod(pod: TrimmedPod, source: Source, at: int) -> Wait:
 
 
 def _last_refusal_time(source: Source) -> str | None:
-    """Return when a scheduler last wrote the reason of PodScheduled. It tries no Pod with gates."""
+    """Return when the reason of PodScheduled was last written, from `managedFields`; None if unknown."""
     for entry in decode_without_nulls(source)["metadata"].get("managedFields", ()):
         fields = entry
         for step in _PATH_OF_REASON:
@@ -163,7 +164,7 @@ def _last_refusal_time(source: Source) -> str | None:
 
 
 def _parse_plausible_time(text: str | None, at: int) -> int:
-    """The time in `text`; `at` if there is none, or if it is in the future or absurdly old."""
+    """Parse an RFC 3339 time; fall back to `at` if it is missing, in the future or over a year old."""
     try:
         moment = parse_rfc3339(text or "")
     except ValueError:

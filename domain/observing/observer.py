@@ -139,9 +139,10 @@ def deletion_observation(name: ObjectName) -> Observation:
 
 
 class Observer:
-    """Follows one cluster, from where `journal` ends. `on_seen` is called for each observed object.
+    """Turns observed changes of one cluster's objects into log events, resuming from a journal.
 
-    `schedules` gives the scheduler names for which ganger decides, and `readers` the kinds of job.
+    `on_seen` is called for each observed object. `schedules` returns the scheduler names that ganger serves,
+    and `readers` the parser for each kind of job.
     """
 
     def __init__(
@@ -171,7 +172,7 @@ class Observer:
         self._only_read = ReadObserver(journal, self._group_and_owner_of)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
-        """Yield the events for what is new in `seen`. `at` is the time in microseconds."""
+        """Yield the log events for one observed object, if it changed. `at` is now, in microseconds."""
         kind, declared = (
             SCHEDULING_KINDS_BY_NAME.get((seen.api_group, seen.kind)),
             DECLARED.get((seen.api_group, seen.kind)),
@@ -208,7 +209,7 @@ class Observer:
             self._on_seen(name)
 
     def report_unreadable(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
-        """Yield NotUnderstood for `seen`, unless the same `error` is logged already."""
+        """Yield a NotUnderstood event for an unparsable object, unless this error is already logged."""
         key, text = best_effort_object_key(seen.object), " ".join(str(error).split()) or repr(error)
         name, digest = (seen.api_group, seen.kind, key), digest_of(ascii(text).encode())
         self._on_seen(name)
@@ -312,7 +313,7 @@ class Observer:
         workload: tuple[TrimmedMetadata, ForeignGang] | None,
         at: int,
     ) -> Iterator[Payload]:
-        """The events for the Pods whose wait depends on a gang's object. `workload` is None if it is gone."""
+        """Yield PodUpdated for each Pod whose wait start changes as a Kueue Workload changes or goes."""
         if isinstance(adapter, Kueue):
             yield from starmap(self._wait_changed_event, self._waits.put_workload(key, workload, at))
 
@@ -329,7 +330,7 @@ class Observer:
     def _manifest_if_changed(
         self, source: Source, pod: TrimmedPod, known: KnownObject | None
     ) -> tuple[msgspec.Raw | None, bytes]:
-        """Return the manifest for the log, None if it is unchanged, and the digest that shows a change."""
+        """Return a Pod's manifest for the log (None if unchanged), and its digest."""
         if known is not None and self._is_unchanged_ended_pod(pod, known):
             return None, known.body
         if (resized := with_requests_during_resize(pod, source)) is not None:
@@ -355,7 +356,7 @@ class Observer:
         return body, digest
 
     def _is_unchanged_ended_pod(self, pod: TrimmedPod, known: KnownObject) -> bool:
-        """Whether `pod` had ended already, so that changes, as of its finalizers, need no logging."""
+        """Return whether a Pod was already logged as ended, so that further changes can be ignored."""
         if self._keeps_all or known.phase not in TERMINAL_PHASES:
             return False
         return (pod.status.phase, pod.spec.node_name) == (known.phase, known.node)
@@ -466,8 +467,8 @@ class Observer:
     def _log_event_verdict(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
         """Log the verdict of a Kubernetes Event, unless a newer one is known.
 
-        Where a condition reports the same, the Event only adds how often. Schedulers write an Event that is
-        repeated 25 times at once, then every five minutes, so this cannot fill the log.
+        If a condition has the same message, only its attempt count and time are updated. This cannot flood
+        the log: after 25 repeats, schedulers write an Event only every five minutes.
         """
         logged = _verdicts_by_condition(self._known[kind, key]).get(verdict.condition)
         if logged is not None and (verdict.last or 0) < (logged.last or 0):
@@ -515,7 +516,7 @@ def _pod_change_events(
     wait: Wait | None,
     times: PodTimes | None,
 ) -> list[Payload]:
-    """The events from `previous` to `now`; `body` is the manifest, if that has changed."""
+    """Return the log events for a new or changed Pod. `body` is its manifest, or None if unchanged."""
     group, node = now.group, now.node
     if previous is None:
         assert body is not None, "a new Pod has a manifest"
@@ -534,7 +535,7 @@ def _pod_change_events(
 
 
 def _deferred_verdict_key(key: str, uid: str) -> str:
-    """Return `namespace/uid`, since an Event can name the uid of an object in another namespace."""
+    """Return `namespace/uid` as the key of a deferred verdict, so Events cannot cross namespaces."""
     return to_indexable_key(f"{key.partition('/')[0]}/{uid}")
 
 

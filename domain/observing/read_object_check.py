@@ -43,7 +43,7 @@ class _ReadStatus(_ReadObject):
 
 
 def check_read_object(kind: str, key: str, body: bytes) -> None:
-    """Raise CorruptLog unless `body` has what all readers rely on. They check the other fields themselves."""
+    """Raise CorruptLog if a logged object is too large, lacks basic fields, or does not match its key."""
     if len(body) > 2 * MAX_OBJECT_BYTES:  # pseudonyms can be longer than names
         raise CorruptLog(f"{kind} {key}: Too long: must have at most {MAX_OBJECT_BYTES >> 9} KiB")
     form = {KUBE_EVENT.name: _ReadEvent, POD_STATUS.name: _ReadStatus}.get(kind, _ReadObject)

@@ -12,7 +12,7 @@ from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.summaries import ParsedJob, parse_and_summarize_job
 from ganger.domain.workloads.needed_kinds import EVENTS
-from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, pick_declared_fields
+from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, pick_declared_fields
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, extract_trouble_status
 from ganger.domain.workloads.reporters.kubelet import HOOK
 from ganger.domain.workloads.trimming.declaration import ReadKind
@@ -24,14 +24,14 @@ MAX_OWNER_DEPTH: Final = 8
 
 
 class _LoggedObject(NamedTuple):
-    """The uid and digest of an object as last logged. The names and types are in users' stores."""
+    """The uid and digest of an object as last logged. Persisted: do not change the fields."""
 
     uid: str
     digest: bytes
 
 
 class ReadObserver:
-    """Logs the changes of objects that are only read. `parents_of` gives a Pod's group and owner."""
+    """Logs changes of objects that explain waits but are not scheduled, such as jobs and Events."""
 
     def __init__(self, journal: Journal, parents_of: Callable[[str], tuple[str | None, str | None]]) -> None:
         self._parents_of = parents_of
@@ -53,9 +53,9 @@ class ReadObserver:
     def observe(
         self, declared: ReadKind, reader: JobReader | None, source: Source, version: str
     ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ParsedJob | None]]:
-        """Yield an object's events; return its key and its `reader`'s result.
+        """Yield the log events for a changed object; return its key and the parsed job, if it is one.
 
-        Raises as `pick_declared_fields`.
+        Errors from `pick_declared_fields` are passed on.
         """
         key, uid, owner, body = pick_declared_fields(declared, source, version)
         job = None if reader is None else parse_and_summarize_job(reader, body)
@@ -76,7 +76,7 @@ class ReadObserver:
             yield from self.drop_pod_trouble_status(key)
             return
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
-        body = encode_within_limit({"metadata": named, "status": status})
+        body = encode_within_size_limit({"metadata": named, "status": status})
         if not self._is_logged_unchanged(POD_STATUS, key, metadata.uid, body):
             check_read_object(POD_STATUS.name, key, body)
             yield from self._log_object(
@@ -120,7 +120,7 @@ class ReadObserver:
         )
 
     def _owner_chain_subjects(self, key: str, first: str | None) -> tuple[str, ...]:
-        """The subjects of `first`, which is in the namespace of `key`, and of its known owners."""
+        """Return `Kind/namespace/name` for the object `first` and for each known owner above it."""
         namespace = key[: key.find("/") + 1]
         subjects: list[str] = []
         while first is not None and len(subjects) < MAX_OWNER_DEPTH:

@@ -77,7 +77,7 @@ _DEFAULT_ACCOUNT: Final = "default"
 
 
 class ReadRedactor(Redactor):
-    """A Redactor that preserves what the checks need of declared kinds, Events and the trouble of Pods."""
+    """A Redactor for jobs, queues, Events and Pod statuses that preserves what diagnosis needs."""
 
     def _redact_read_object(self, payload: ObjectObserved | ObjectGone) -> dict[str, Any]:
         declared = _BY_NAME.get(payload.kind)
@@ -142,7 +142,7 @@ class ReadRedactor(Redactor):
         return str(written) if group in GROUPS and _VERSION.fullmatch(version) else None
 
     def _redact_by_field_rule(self, value: Any, rule: Fields | FieldContent, field: str = "") -> Any:
-        """Redact `value`, which is in `field`, by its declaration. Undeclared fields are left out."""
+        """Redact a JSON value recursively by each field's rule. Fields without a rule are dropped."""
         if isinstance(value, list):
             return [self._redact_by_field_rule(each, rule, field) for each in value]
         if isinstance(value, str):
@@ -236,7 +236,7 @@ class ReadRedactor(Redactor):
 
 
 def _is_kubernetes_word(word: str) -> bool:
-    """Whether Kubernetes writes `word`. Names can be made of common words, but have no capital letters."""
+    """Return whether a word is a number or Kubernetes' own vocabulary, and so needs no redaction."""
     if word in MESSAGE_WORDS or _FIGURE.fullmatch(word):
         return True
     return not word.islower() and all(part.lower() in MESSAGE_WORDS for part in _PARTS.findall(word))

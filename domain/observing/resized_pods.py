@@ -31,7 +31,7 @@ _Requests: TypeAlias = dict[str, Quantity]
 
 
 class _Sized(Trimmed):
-    """A container or a Pod, in the spec or in the status."""
+    """The resource fields of a container or a Pod, from its spec or its status."""
 
     allocated_resources: _Requests | None = None
     name: str | None = None
@@ -55,14 +55,14 @@ class _SizedStatus(_Sized):
 
 
 class SizedPod(Trimmed):
-    """The amounts that a Pod asks for, and those that it has."""
+    """A Pod reduced to its desired resources (spec) and its allocated and actual ones (status)."""
 
     spec: _SizedSpec
     status: _SizedStatus = msgspec.field(default_factory=_SizedStatus)
 
 
 def with_requests_during_resize(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
-    """Return the Pod's manifest with the requests that kube-scheduler counts; None if they are equal."""
+    """Return a resizing Pod's manifest with the requests that kube-scheduler counts; None if as in spec."""
     # Each change of the spec is a new generation, and so is the deletion.
     unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
     if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
@@ -91,7 +91,7 @@ def _requests_changed_by_resize(pod: SizedPod) -> dict[str, str]:
 def _spec_with_status_requests(
     pod: SizedPod, reported: Callable[[_Sized], _Requests | None]
 ) -> dict[str, Any]:
-    """The spec of `pod`, in which the requests are those that a status has `reported`, if it has any."""
+    """Build a Pod spec whose requests are taken from the Pod's status, where the status has any."""
     spec, status = pod.spec, pod.status
     statuses = (*(status.container_statuses or ()), *(status.init_container_statuses or ()))
     by_name = {each.name: reported(each) for each in statuses}

@@ -49,7 +49,7 @@ def parse_minor_version(version: Any) -> int:
 
 
 class VersionInference:
-    """Infers the version from observations. One that the API server has reported takes precedence."""
+    """Infers the Kubernetes version from observed objects, unless the API server has reported it."""
 
     def __init__(self, said: int = 0) -> None:
         self._said = said

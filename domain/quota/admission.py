@@ -37,14 +37,17 @@ from ganger.domain.quota.tree import QuotaTree
 
 
 class WorkloadTurn(NamedTuple):
-    """One Workload's `turn` in a simulated Kueue cycle, and the number of `grants` of quota before it."""
+    """A Workload's result in one simulated Kueue cycle, and how many quota grants preceded it."""
 
     turn: HeadTurn
     grants: int
 
 
 class SimulatedCycles:
-    """Kueue's cycles over `waiting`, run lazily on `draft`. `first_heads` has each queue's first head."""
+    """A lazy simulation of Kueue's scheduling cycles over the waiting Workloads.
+
+    `first_heads` maps each queue to the key of the Workload that was first in it at the start.
+    """
 
     def __init__(self, draft: QuotaDraft, waiting: Iterable[KueueWorkload]) -> None:
         self.cycles = cycles = QuotaCycles(draft, waiting)
@@ -56,7 +59,7 @@ class SimulatedCycles:
         self._takers: dict[tuple[int, frozenset[FlavorResource]], tuple[str, ...]] = {}
 
     def turns_of_workload(self, key: str) -> Iterator[WorkloadTurn]:
-        """Yield the turns of the Workload `key`. Once they end, `cycles` are at rest."""
+        """Yield a Workload's result from each cycle that tries it, simulating further cycles as needed."""
         own = self._turns.setdefault(key, [])
         for index in count():
             while index == len(own):
@@ -65,7 +68,7 @@ class SimulatedCycles:
             yield own[index]
 
     def workloads_granted_resources(self, grants: int, pairs: Iterable[FlavorResource]) -> tuple[str, ...]:
-        """The keys of the Workloads that got one of `pairs` in the first `grants`."""
+        """Return the keys of Workloads that got one of these resources in the first `grants` grants."""
         wanted = frozenset(pairs)
         if (grants, wanted) not in self._takers:
             needs = (bid.need for bid in self._grants[:grants])
@@ -83,7 +86,7 @@ class SimulatedCycles:
 
 
 class IsolatedBids:
-    """Caches what each Workload would get if it were alone in a Kueue cycle. `draft` must not change."""
+    """Caches the flavors and victims that each Workload would get with no rivals. Usage must not change."""
 
     def __init__(self, draft: QuotaDraft) -> None:
         self.draft = draft
@@ -91,7 +94,11 @@ class IsolatedBids:
         self._protected: dict[Hashable, tuple[ProtectedWorkloads, ...]] = {}
 
     def bid_for(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
-        """Return the bid of `workload`. With a topology it is not cached: its own Pods may use room."""
+        """Return the flavors and preemption victims that a Workload would get with no rivals.
+
+        The result is cached, except for queues with a topology flavor, where the Workload's own Pods may
+        occupy nodes.
+        """
         alike = self._preemption_rank_key(workload, queue), msgspec.msgpack.encode(workload.pod_sets)
         if known := self._bids.get(alike):
             return known._replace(need=known.need._replace(workload=workload))
@@ -101,7 +108,7 @@ class IsolatedBids:
         return bid
 
     def explain_refusal(self, bid: QuotaBid) -> Admission:
-        """Return the answer for a failed bid, with the rules that protect the users of the quota."""
+        """Return a "waits" Admission that includes why the current quota users cannot be preempted."""
 
         def add_protected_to_resource(one: ResourceGrade) -> ResourceGrade:
             if one.grade > FitGrade.NO_VICTIMS or one.request > one.most:
@@ -127,7 +134,7 @@ class IsolatedBids:
         return self._protected[alike]
 
     def _preemption_rank_key(self, workload: KueueWorkload, queue: ClusterQueue) -> Hashable:
-        """Return all that decides whom `workload` outranks: queue, priority, and how many are older."""
+        """Return a cache key that is equal for Workloads which may preempt the same victims."""
         policies = queue.within_cluster_queue, queue.reclaim_within_cohort, queue.borrow_within_cohort
         older = (
             bisect_right(self._admitted_queue_times, workload.queue_order_time_us)
@@ -151,7 +158,7 @@ class IsolatedBids:
 
 
 def find_protected_workloads(draft: QuotaDraft, need: QuotaNeed) -> tuple[ProtectedWorkloads, ...]:
-    """Group the users of the short pairs in the whole tree by queue and rule, the own queue first."""
+    """Group the Workloads that use the missing quota by queue and by why they cannot be preempted."""
     tree, own = draft.tree, need.queue.node
     by_right = {debtor.branch[0]: debtor.by_right for debtor in borrowing_queues(tree, need)}
     fair = draft.objects.fair_sharing
@@ -193,11 +200,11 @@ def predict_admission(
     *,
     tree: QuotaTree | None = None,
 ) -> Admission:
-    """Kueue's next decision on `workload`, which takes the place of the one with its key in `objects`.
+    """Predict Kueue's next decision on a Workload, as it competes with the other waiting Workloads.
 
-    Other waiting Workloads of the tree have their turns, too. `fits_topology` judges the nodes of flavors
-    with a topology; without it the model cannot tell for those. `tree`, the tree of `objects`, saves summing
-    the usage again, and is not changed.
+    `workload` replaces any stored one with the same key. `fits_topology` checks node placement for flavors
+    with a topology; without it, their outcome is "unknown". Pass `tree` to avoid summing the usage again; it
+    is not modified.
     """
     return AdmissionPredictor(tree or QuotaTree(objects), fits_topology).predict(workload)
 
@@ -205,7 +212,7 @@ def predict_admission(
 class AdmissionPredictor:
     """Predicts Kueue's decisions on many Workloads of one tree; unchanged ones share one simulation.
 
-    `released` is a Workload that has given its quota back.
+    The quota of the Workload `released` is treated as free.
     """
 
     def __init__(
@@ -285,7 +292,7 @@ class AdmissionPredictor:
 
 
 def _skippable_queues(tree: QuotaTree, bid: QuotaBid) -> set[str]:
-    """The queues whose turns need not be played: they borrow, and so come after a head that does not."""
+    """Return the borrowing queues that Kueue handles after this Workload, and so need no simulation."""
     need = bid.need._replace(short=tuple(bid.need.request))
     own_cohorts = tree.path_to_root(need.queue.node)[1:-1] if tree.objects.fair_sharing else ()
     if bid.choice.level or any(

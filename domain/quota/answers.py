@@ -66,7 +66,7 @@ class FitGrade(IntEnum):
 
 
 class BindingLimit(msgspec.Struct, frozen=True):
-    """The field that bounds a figure. For "nominalQuota", `node` is the root and `amount` its total."""
+    """The quota field that limits a queue. For "nominalQuota", it is the total of the root cohort."""
 
     node: QuotaNode
     field: Literal["nominalQuota", "borrowingLimit"]
@@ -82,9 +82,10 @@ class QuotaVictim(msgspec.Struct, frozen=True):
 
 
 class ProtectedWorkloads(msgspec.Struct, frozen=True):
-    """Workloads of one queue that use the quota which is short, and the rule that protects them.
+    """Workloads of one queue that use the needed quota, and the rule that prevents their preemption.
 
-    Only the policies of the waiting Workload's queue count. `borrowWithinCohort` can lift "mustBorrow".
+    The rule comes from the policies of the preemptor's queue. Setting `borrowWithinCohort` can lift
+    "mustBorrow".
     """
 
     rule: ProtectionRule
@@ -93,10 +94,11 @@ class ProtectedWorkloads(msgspec.Struct, frozen=True):
 
 
 class ResourceGrade(msgspec.Struct, frozen=True, kw_only=True):
-    """One resource of a pod set in one flavor. `request` includes what earlier pod sets took of the pair.
+    """How well one resource request of a pod set fits the quota of one flavor.
 
-    `limit` bounds `most` if the request is above that, else `free`; it is None if the request fits.
-    `level` is 0 unless it borrows. `protected` is filled for the grades NO and NO_VICTIMS.
+    `request` includes the requests of earlier pod sets. `free` is available now, `most` if no quota were in
+    use. `limit` is the quota field that blocks the request; None if it fits. `level` is 0 unless it borrows.
+    `protected` lists the Workloads that cannot be preempted, for the grades NO and NO_VICTIMS.
     """
 
     pair: FlavorResource
@@ -110,9 +112,10 @@ class ResourceGrade(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
-    """A flavor that was tried for a pod set. If `out` is set, the flavor is out whatever its quota.
+    """How well one ResourceFlavor fits a pod set.
 
-    "topology": the pod set asks for a topology and the flavor has none, or the other way round.
+    `out` is why the flavor is excluded regardless of quota, if it is. "topology" means that only one of the
+    pod set and the flavor has a topology.
     """
 
     pod_set: str
@@ -130,7 +133,7 @@ class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Admission(msgspec.Struct, frozen=True, kw_only=True):
-    """Kueue's predicted decision on a Workload. "admitted": it gets or has quota; `checks` may remain.
+    """Kueue's predicted decision on a Workload. "admitted" means it has quota; checks may be pending.
 
     `flavors` (by pod set, then resource), `counts` and `usage` are empty unless it is admitted or preempts.
     One that waits has `stops`; or `ahead`, a head of its queue that lets none pass; or `blocked_by`, waiting
@@ -165,11 +168,11 @@ class QuotaEviction(msgspec.Struct, frozen=True):
 
 
 class Settlement(msgspec.Struct, frozen=True, kw_only=True):
-    """The final state of Kueue's cycles, if no job ends and each evicted Workload gives back its quota.
+    """The state in which Kueue's cycles end, if no job finishes and evicted Workloads release their quota.
 
-    `admitted` has, in order, those which gain a reservation and retain it, with their victims. An evicted
-    Workload can be among them. `unknown` has the waiting Workloads of which the model cannot tell.
-    `at_rest` is False if Workloads preempt each other for ever.
+    `admitted` lists in order the Workloads that gain and retain quota, with their victims; one of them may
+    have been evicted earlier. `unknown` has the Workloads whose outcome cannot be predicted. `at_rest` is
+    False if Workloads preempt each other endlessly.
     """
 
     objects: QuotaObjects
@@ -182,8 +185,8 @@ class Settlement(msgspec.Struct, frozen=True, kw_only=True):
 class TopologyQuestion(msgspec.Struct, frozen=True, kw_only=True):
     """A query whether a Workload's Pods fit on the nodes of their flavors, in their topology domains.
 
-    `flavors` has the flavor of each pod set that is placed by topology. The Pods of the Workloads `without`
-    count as gone, and with `emptied` those of all Workloads. `beside` got their reservation from the model.
+    `flavors` has the flavor of each pod set that is placed by topology. `without` names Workloads whose Pods
+    are ignored; `emptied` ignores those of all. `beside` are the Workloads that the simulation has admitted.
     """
 
     workload: KueueWorkload

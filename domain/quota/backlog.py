@@ -18,7 +18,7 @@ from ganger.domain.quota.tree import NO_SHARE, DominantShare, FairShares, QuotaT
 
 @dataclass(slots=True)
 class _Bucket:
-    """Workloads that are alike. `asks` has the request of each pod set for each resource."""
+    """Waiting Workloads with equal priority and pod sets. `asks` has their requests per pod set."""
 
     priority: int
     asks: list[tuple[str, int]]
@@ -26,10 +26,9 @@ class _Bucket:
 
 
 class QueueBacklog:
-    """One queue's waiting Workloads. `pop_admitted_head`, `set_head_aside` and `pin_preemptor_as_head` settle
-    the last `head`.
+    """One ClusterQueue's waiting Workloads, grouped by equal requests. Partial admission is not modelled.
 
-    Partial admission is not modelled.
+    After `head`, report its outcome with `pop_admitted_head`, `set_head_aside` or `pin_preemptor_as_head`.
     """
 
     def __init__(self, tree: QuotaTree, queue: ClusterQueue) -> None:
@@ -55,7 +54,10 @@ class QueueBacklog:
         self._awake = dict(self._all)
 
     def head(self, lowest_priority: int) -> KueueWorkload | None:
-        """Return the Workload that bids next. No user of quota has a priority below `lowest_priority`."""
+        """Return the next Workload to try for admission, or None.
+
+        `lowest_priority` is a lower bound on the priorities of the Workloads that use quota.
+        """
         if self._awake and not self._is_strict:  # a strict head blocks quota even if it fails
             reach, rivals = self._max_obtainable_by_resource(), self._highest_sibling_shares()
             self._awake = {
@@ -80,7 +82,7 @@ class QueueBacklog:
             del self._all[self._head], self._awake[self._head]
 
     def set_head_aside(self) -> bool:
-        """Skip the head and those like it until `requeue_all`. Return False in StrictFIFO, where it stays."""
+        """Skip the first Workload and its equals until `requeue_all`. In StrictFIFO, only return False."""
         if not self._is_strict:
             del self._awake[self._head]
         return not self._is_strict
@@ -89,7 +91,7 @@ class QueueBacklog:
         self._is_head_kept = not self._is_strict
 
     def _max_obtainable_by_resource(self) -> dict[str, int]:
-        """For each resource, at least as much as one flavor has free or could take back from borrowers."""
+        """Return an upper bound per resource on the quota that the queue has free or could reclaim."""
         tree, node = self._tree, self.queue.node
         owners = () if self.queue.reclaim_within_cohort == "Never" else tree.path_to_root(node)[:-1]
         reach: dict[str, int] = {}

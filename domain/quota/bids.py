@@ -20,7 +20,7 @@ from ganger.domain.quota.preemption import QuotaNeed, Victims
 class QuotaBid(NamedTuple):
     """The flavors and victims that a Workload would get if it were alone in a Kueue cycle.
 
-    `grade` is FITS, PREEMPTS, NO_VICTIMS or NO. With `no_topology`, the nodes are why it does not fit.
+    `grade` is FITS, PREEMPTS, NO_VICTIMS or NO. `no_topology` means that no topology domain has room.
     """
 
     need: QuotaNeed
@@ -63,9 +63,10 @@ class QuotaBid(NamedTuple):
 
 
 def compute_flavors_and_victims(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
-    """Return what `workload` would get alone in a cycle: the first try that succeeds, else the first.
+    """Return the flavors and preemption victims that Kueue would choose for a Workload with no rivals.
 
-    If an attempt fails whose search had stopped early, Kueue at once makes another from the next flavor on.
+    Like Kueue, it retries from the next flavor if an attempt that stopped its search early fails. If all
+    attempts fail, the first is returned.
     """
     search = FlavorSearch(draft, workload, queue)
     bids: list[QuotaBid] = []
@@ -87,7 +88,7 @@ def _largest_successful_bid(
     queue: ClusterQueue,
     resume: ResumeIndexes,
 ) -> QuotaBid:
-    """Return the bid for all Pods, or else for the most that bisection finds: partial admission."""
+    """Try to admit all Pods; failing that, bisect for the most Pods that partial admission allows."""
     slack = {one.name: max(0, one.count - (one.min_count or one.count)) for one in workload.pod_sets}
     steps = sum(slack.values())
 

@@ -39,7 +39,10 @@ MOST_EVICTIONS = 20
 
 
 class HeadTurn(NamedTuple):
-    """The result of a cycle for one head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
+    """The outcome of one Kueue cycle for the first Workload of a queue.
+
+    `rivals` are the Workloads that took the quota first, if it would have fit alone.
+    """
 
     bid: QuotaBid
     granted: bool
@@ -47,14 +50,17 @@ class HeadTurn(NamedTuple):
 
 
 class QuotaContest:
-    """Reserves quota on `draft` for the heads that win without victims. Evictions are left to the caller."""
+    """Decides which queue heads get quota in one Kueue cycle. Evictions are left to the caller."""
 
     def __init__(self, draft: QuotaDraft) -> None:
         self.draft = draft
         self._clock_us = draft.objects.now_us
 
     def grant_quota_in_cycle_order(self, bids: list[QuotaBid]) -> list[HeadTurn]:
-        """Handle the heads in turn. What preemptors and heads without victims claim lasts for this cycle."""
+        """Grant quota to the queue heads in Kueue's order, and return each one's outcome.
+
+        Heads that must preempt, or that find no victims, block quota only until this cycle ends.
+        """
         draft, tree = self.draft, self.draft.tree
         turns = []
         claims: list[tuple[QuotaBid, Mapping[FlavorResource, int]]] = []
@@ -88,7 +94,7 @@ class QuotaContest:
         return fits and self.draft.has_topology_room(need.topology, gone)
 
     def _quota_blocked_by_failed_head(self, bid: QuotaBid) -> dict[FlavorResource, int]:
-        """Return the quota that a head without victims denies later heads: it could not reclaim it."""
+        """Return the quota withheld from later Workloads for a queue head that found no victims."""
         tree, queue = self.draft.tree, bid.need.queue
         if queue.reclaim_within_cohort == "Any":
             return {}
@@ -146,7 +152,10 @@ class _PendingQueue:
 
 
 class QuotaCycles:
-    """Runs cycles on a draft, for the queues of one tree. `unknown` has the Workloads that it leaves out."""
+    """Simulates Kueue's scheduling cycles for the queues of one cohort tree.
+
+    `unknown` has the Workloads whose outcome cannot be predicted, with the reasons.
+    """
 
     def __init__(self, draft: QuotaDraft, waiting: Iterable[KueueWorkload]) -> None:
         self.draft = draft
@@ -193,7 +202,7 @@ class QuotaCycles:
             pending.pop()
 
     def _abort_at_step_limit(self) -> None:
-        """End the cycles. Nothing is known of those that still wait: a later eviction could wake any."""
+        """Stop the simulation, and mark the outcome of all Workloads that still wait as unknown."""
         for workload in self._returning:
             self._enqueue(workload)
         for name, line in self._lines.items():
@@ -202,7 +211,7 @@ class QuotaCycles:
         self.moved = False
 
     def run_cycle(self) -> list[HeadTurn]:
-        """Run one cycle. Afterwards `moved` is whether the next one can differ."""
+        """Run one Kueue cycle and return each queue head's outcome. Sets `moved` if another is needed."""
         queues = (line for name, line in self._lines.items() if name not in self._left_out)
         bids = []
         for pending in queues:
@@ -227,7 +236,7 @@ class QuotaCycles:
         return turns
 
     def _compute_or_reuse_bid(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
-        """Compute a bid. A failed one is reused for equal Workloads until the usage changes."""
+        """Compute a Workload's flavors and victims, reusing an equal one's failure at the same usage."""
         self.draft.steps += _STEPS_OF_A_BID
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
@@ -241,7 +250,7 @@ class QuotaCycles:
         return bid
 
     def _check_topology_modelled(self, bid: QuotaBid) -> bool:
-        """Return False, and mark its queue unknown, if `bid` needs the missing `fits_topology`."""
+        """Return False, and mark the queue unknown, if a needed topology check is not available."""
         if not (bid.succeeds and bid.need.topology and self.draft.fits_topology is None):
             return True
         flavor = self.draft.objects.flavors[min(bid.need.topology.flavors.values())]
@@ -271,9 +280,9 @@ class QuotaCycles:
 def run_until_settled(
     objects: QuotaObjects, fits_topology: FitsTopology | None = None, *, tree: QuotaTree | None = None
 ) -> Settlement:
-    """Run cycles until nothing changes.
+    """Simulate Kueue's cycles until nothing changes, and return the admissions and evictions.
 
-    No job ends and no time passes; the arguments are as for `predict_admission`.
+    No job ends and no time passes. The arguments are those of `predict_admission`.
     """
     draft = QuotaDraft(tree or QuotaTree(objects), fits_topology)
     evicted = {one.workload: one for one in _apply_due_evictions(draft)}
@@ -307,7 +316,7 @@ def run_until_settled(
 
 
 def run_cycles_and_yield_turns(cycles: QuotaCycles) -> Iterator[HeadTurn]:
-    """Run cycles and yield their turns, until they rest or preempt in a circle."""
+    """Run Kueue cycles and yield each queue head's outcome, until nothing changes or preemptions loop."""
     evictions: Counter[str] = Counter()
     circling = False
     while cycles.moved and not circling:
@@ -332,7 +341,7 @@ def waiting_workloads_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[
 
 
 def _apply_due_evictions(draft: QuotaDraft) -> Iterable[QuotaEviction]:
-    """Take back the quota that Kueue's controllers take back. Those evicted before are not reported again."""
+    """Release the quota of Workloads that are evicted or due for it, and yield only the new evictions."""
     for key, workload in sorted(draft.objects.workloads.items()):
         reason = due_eviction_reason(draft.objects, workload)
         if reason or (workload.evicted and not workload.finished):

@@ -25,7 +25,7 @@ FitsTopology: TypeAlias = Callable[[TopologyQuestion], bool]
 
 
 class QuotaUser(NamedTuple):
-    """A Workload with quota. Its first five fields sort it as Kueue takes victims among equals."""
+    """A Workload that uses quota. Instances sort in the order in which Kueue picks preemption victims."""
 
     staying: bool  # not evicted yet
     priority: int
@@ -38,9 +38,10 @@ class QuotaUser(NamedTuple):
 
 
 class QuotaDraft:
-    """A fork of a tree, with what the model has decided so far. `changes` counts those decisions.
+    """A working copy of the quota tree, to which a simulation applies its admissions and evictions.
 
-    `steps` counts the work: one for each Workload that a search for victims looks at. Callers add their own.
+    `changes` counts these. `steps` measures the work done, mainly in Workloads examined as victims, so that
+    callers can limit it.
     """
 
     def __init__(self, tree: QuotaTree, fits_topology: FitsTopology | None) -> None:
@@ -56,7 +57,7 @@ class QuotaDraft:
         self._holders: dict[QuotaNode, dict[tuple[FlavorResource, ...], list[QuotaUser]]] = {}
 
     def stop_reasons(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
-        """Return all that stops `workload`, whatever the quota."""
+        """Return the reasons other than quota that block a Workload, such as a missing or stopped queue."""
         route = workload.namespace, workload.queue
         if route not in self._route_stops:
             queue = cluster_queue_of(self.objects, workload)
@@ -76,7 +77,7 @@ class QuotaDraft:
         )
 
     def workloads_using_quota(self, queue: QuotaNode, pairs: tuple[FlavorResource, ...]) -> list[QuotaUser]:
-        """Return the Workloads of `queue` that use one of `pairs`, in the order of victims."""
+        """Return a queue's Workloads that use any of these flavor resources, in preemption order."""
         cache = self._holders.setdefault(queue, {})
         if pairs not in cache:
             cache[pairs] = sorted(
@@ -120,7 +121,7 @@ class QuotaDraft:
         return workload
 
     def has_topology_room(self, question: TopologyQuestion | None, victims: Iterable[QuotaUser] = ()) -> bool:
-        """Whether the Pods fit in their topology domains, after the decisions so far, without `victims`."""
+        """Return whether a Workload's Pods fit their topology once `victims` are gone; True if unchecked."""
         if question is None or self.fits_topology is None:
             return True
         gone = {victim.key for victim in victims}

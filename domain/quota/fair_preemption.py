@@ -30,7 +30,7 @@ _STEPS_OF_A_CANDIDATE = 15
 
 
 def fair_sharing_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
-    """The victims that let the Workload fit; none if the shares do not allow enough."""
+    """Return the Workloads to preempt under fair sharing; empty if preemption cannot free enough."""
     tree = draft.tree
     victims: Victims = []
     for holder, reason in _FairSearch(draft, need).propose_victims():
@@ -45,7 +45,7 @@ def fair_sharing_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
 
 
 class _FairSearch:
-    """Offers one victim after the other. The caller takes each off the tree before it asks for the next."""
+    """Proposes fair sharing victims one at a time. The caller must subtract each one's usage in between."""
 
     def __init__(self, draft: QuotaDraft, need: QuotaNeed) -> None:
         self._draft, self._tree, self._need = draft, draft.tree, need
@@ -61,9 +61,10 @@ class _FairSearch:
                 self._shares.pop(node, None)
 
     def _victim_candidates_by_queue(self) -> _Candidates:
-        """The candidates of each queue, without the branches that both strategies would pass over.
+        """Return the Workloads that may be preempted, by queue.
 
-        Such a branch has a lower share than the own one has even without all its candidates.
+        A subtree is skipped if its share is lower than the preemptor's would be after all possible evictions
+        on its side.
         """
         tree, need = self._tree, self._need
         by_queue = {self._own: preemption_candidates(self._draft, need, self._own)}
@@ -118,7 +119,7 @@ class _FairSearch:
             again[queue].clear()  # This strategy takes at most one victim from a queue.
 
     def _queues_by_highest_share(self, by_queue: _Candidates) -> Iterator[QuotaNode]:
-        """The queue to look at next, for as long as one has candidates and may lose them."""
+        """Repeatedly yield the queue to take a victim from, following the highest share from the root."""
         # For each cohort, its open children and their shares; None is one to be looked at anew.
         below: dict[QuotaNode, dict[QuotaNode, DominantShare | None]] = {}
         for queue in by_queue:
@@ -158,7 +159,7 @@ class _FairSearch:
                 invalidate_shares(next_queue)
 
     def _diverging_ancestors(self, queue: QuotaNode) -> tuple[QuotaNode, QuotaNode]:
-        """The two children of the common ancestor: above the own queue, and above `queue`."""
+        """Return the sibling tree nodes that contain the preemptor's queue and the given queue."""
         paths = zip(reversed(self._own_path), reversed(self._tree.path_to_root(queue)), strict=False)
         return next((ours, theirs) for ours, theirs in paths if ours != theirs)
 
@@ -166,7 +167,7 @@ class _FairSearch:
         return self._share_if_borrowing(node) or NO_SHARE
 
     def _share_if_borrowing(self, node: QuotaNode) -> DominantShare | None:
-        """The share of `node` with the request counted in; None if it borrows nothing."""
+        """Return a queue's or cohort's dominant share with the new request; None if it does not borrow."""
         if node not in self._shares:
             more = self._request_seen_by_ancestor(node) if node in self._own_path else {}
             borrows = self._tree.borrowed_with_extra_usage(node, more)

@@ -30,7 +30,7 @@ ResumeIndexes: TypeAlias = dict[tuple[str, int], int]
 
 @dataclass
 class FlavorChoice:
-    """The outcome of one search. `grade` is that of the worst flavor chosen, NO if one could not be."""
+    """The flavors chosen for a Workload. `grade` is the worst fit among them; NO if one is missing."""
 
     counts: Mapping[str, int]
     grade: FitGrade = FitGrade.FITS
@@ -44,12 +44,12 @@ class FlavorChoice:
 
 
 def find_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
-    """Return the Workloads that `need` would preempt. The draft stays as it is."""
+    """Return the Workloads that Kueue would preempt for a quota request, without changing any usage."""
     return (fair_sharing_victims if draft.objects.fair_sharing else victims_without_fair_sharing)(draft, need)
 
 
 class FlavorSearch:
-    """Chooses flavors for one Workload, at the usage that the draft has."""
+    """Chooses ResourceFlavors for one Workload as Kueue does, given the current quota usage."""
 
     def __init__(self, draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> None:
         self._draft, self._workload, self._queue = draft, workload, queue
@@ -57,7 +57,7 @@ class FlavorSearch:
         self._graded: dict[tuple[FlavorResource, int], ResourceGrade] = {}
 
     def choose(self, counts: Mapping[str, int], resume: ResumeIndexes) -> FlavorChoice:
-        """Flavors for so many Pods of each pod set. It ends at the first pod set that gets none."""
+        """Choose flavors for each pod set at the given Pod counts, stopping at the first that gets none."""
         choice = FlavorChoice(counts)
         for pod_set in self._workload.pod_sets:
             self._assign_flavors_to_pod_set(choice, pod_set, resume)
@@ -133,7 +133,7 @@ class FlavorSearch:
         requests: Mapping[str, int],
         taken: Mapping[FlavorResource, int],
     ) -> tuple[list[FlavorGrade], FlavorGrade | None]:
-        """Return the flavors that are tried, and the one that wins by `flavorFungibility`."""
+        """Grade flavors in order, as `flavorFungibility` says; return the grades and the best, or None."""
         tried = []
         for name in flavors:
             grade = self._find_flavor_mismatch(pod_set, self._draft.objects.flavors[name], requests)

@@ -13,10 +13,10 @@ _NOTHING: Final[ByResource] = MappingProxyType({})
 
 
 class GangQueue(NamedTuple):
-    """A Queue. A resource that `limit` or `quota` lacks is not bounded by it.
+    """A Volcano or KAI Queue. A resource missing from `limit` or `quota` is unlimited.
 
-    `reported` is the use in its status. It is set only if some Pods were not read. The fields from
-    `pool` on are KAI's. `preempt_after` and `reclaim_after` are its minimum runtimes, in microseconds.
+    `reported` is the usage from its status, set only if some Pods were not read. `pool` and the later fields
+    apply only to KAI. `preempt_after` and `reclaim_after` are minimum runtimes, in microseconds.
     """
 
     name: str
@@ -36,16 +36,16 @@ class GangQueue(NamedTuple):
 
 
 class QueuedGang(NamedTuple):
-    """A PodGroup in its `queue`. `job` is the subject of its owner, or its own.
+    """A Volcano or KAI PodGroup in a queue, with its used and pending resources.
 
-    Its Pods on nodes have `allocated`, and the others request `pending`. Of that, it needs `step` at once to
-    go on. `minimum` is Volcano's `minResources`. `since` is when its first Pod began to run, or else when it
-    was created, in microseconds. `gated` is the part of `pending` that Pods with scheduling gates request.
-    `pool` is KAI's node pool, as that of a queue is. It `is_abandoned` if it has neither Pods nor an owner.
+    `job` names its owner, or else itself. `allocated` sums the requests of its bound Pods, `pending` of the
+    others, and `gated` of those with scheduling gates. `step` is the part of `pending` that must start
+    together, and `needed` has the keys of these Pods. `minimum` is Volcano's `minResources`. `since` is when
+    its first Pod began to run, or else its creation, in microseconds.
 
-    `needed` are the keys of the Pods of `step`. `bound` has its Pods on nodes, of which the first `surplus`
-    are above its minimum. KAI last `started` it then, and evicts nothing for it before `delayed_until`. It
-    `is_uncounted` if it has GPUs that these amounts lack.
+    `bound` lists its bound Pods; the first `surplus` of them are beyond its minimum. For KAI, `pool` is its
+    node pool, `started` its last start, and `delayed_until` the earliest time to evict for it. `is_abandoned`
+    means that it has neither Pods nor an owner, `is_uncounted` that these amounts miss some of its GPUs.
     """
 
     uid: str
@@ -79,7 +79,7 @@ GangUsages: TypeAlias = tuple[tuple[QueuedGang, int], ...]
 
 
 class QuotaOverrun(NamedTuple):
-    """An exceeded limit: `asked` is more than `holders` leave of the `limit` that `rule` sets for `queue`."""
+    """A queue limit that a request would exceed, with the gangs that currently use the resource."""
 
     queue: str
     rule: str
@@ -111,7 +111,7 @@ class GangQueues:
     problems: Mapping[str, str] = field(default_factory=dict)
 
     def path_to_root(self, name: str) -> list[GangQueue]:
-        """The queue and its ancestors. The last has a parent if that is missing, or if they form a cycle."""
+        """Return a queue and its ancestors, stopping early at a missing parent or a cycle."""
         path: dict[str, GangQueue] = {}
         above: str | None = name
         while above is not None and above in self.queues and above not in path:
@@ -120,7 +120,7 @@ class GangQueues:
         return list(path.values())
 
     def with_reported_usage_adjusted(self, before: "GangQueues") -> "GangQueues":
-        """Adjust each `reported` use by the change since `before`: no scheduler does so in a fork."""
+        """Return a copy whose queue status usage reflects the simulated changes since `before`."""
         queues = dict(self.queues)
         for name, queue in self.queues.items():
             if queue.reported:
@@ -169,9 +169,9 @@ class GangQueues:
         requests: ByResource,
         held: UsageGetter | None = None,
     ) -> Iterator[QuotaOverrun]:
-        """Yield where `requests` exceeds `limits` of `queue`.
+        """Yield an overrun for each resource whose current usage plus request exceeds the queue's limit.
 
-        `held` gives what counts of a gang, if not all.
+        The optional function `held` returns the part of a gang's usage that counts.
         """
         for resource in sorted(name for name in requests if requests[name] and name in limits):
             holders, in_all = self._gangs_using_resource(queue.name, resource, held)
@@ -184,7 +184,7 @@ class GangQueues:
     def _gangs_using_resource(
         self, name: str, resource: str, held: UsageGetter | None
     ) -> tuple[GangUsages, int]:
-        """Return the gangs below a queue that use `resource`, and their sum. Cached for backlogs."""
+        """Return the gangs in or below a queue that use a resource, and their total usage. Cached."""
         if (key := (name, resource, held)) not in self._gang_usage_cache:
             amounts = ((gang, held(gang) if held else gang.allocated) for gang in self.gangs_under(name))
             holders = tuple((gang, each[resource]) for gang, each in amounts if each.get(resource))

@@ -31,7 +31,7 @@ def is_preemptible(preemptibility: str, priority: int) -> bool:
 
 
 def exceeded_kai_limits(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
-    """The limits that stop `gang`, then the quotas: only a preemptible gang may exceed those."""
+    """Return the KAI queue limits that a gang would exceed, and the quotas too if it is not preemptible."""
     chain = tree.path_to_root(gang.queue)
     found = [
         each for queue in chain for each in tree.find_exceeded_limits(queue, LIMIT, queue.limit, gang.step)
@@ -51,7 +51,7 @@ def _non_preemptible_usage(gang: QueuedGang) -> ByResource:
 
 
 class KaiShares(NamedTuple):
-    """The shares by queue, of the `total` that KAI divides. `doubts` explain why some or all are missing."""
+    """Each KAI queue's fair share of the total resources. `doubts` explains any missing shares."""
 
     of: Mapping[str, ByResource]
     total: ByResource
@@ -95,7 +95,10 @@ def _total_demand(tree: GangQueues, name: str) -> ByResource:
 def divide_among_siblings(
     resource: str, total: int, siblings: Sequence[GangQueue], wanted: Mapping[str, int]
 ) -> dict[str, int] | None:
-    """The parts of `total` for `siblings`, the oldest first. None if weights must decide, and all are 0."""
+    """Divide one resource among sibling queues as KAI does: by quota, then by priority and weight.
+
+    The queues must be given oldest first. Returns None if a surplus is to be divided and all weights are 0.
+    """
     unit = 1000 if resource == GPU else 1
     demand = {q.name: min(wanted[q.name], q.limit.get(resource, wanted[q.name])) for q in siblings}
     weights = {q.name: q.weights.get(resource, Fraction()) for q in siblings}
@@ -135,7 +138,7 @@ def divide_among_siblings(
 
 
 class KaiVictim(NamedTuple):
-    """`pods` of `gang` that go together, with their `amounts`. A minimum runtime protects them `until`."""
+    """Pods of one gang that KAI would evict together. `until` is when their minimum runtime ends."""
 
     gang: QueuedGang
     pods: tuple[str, ...]
@@ -148,7 +151,7 @@ def exceeded_fair_shares(tree: GangQueues, shares: KaiShares, gang: QueuedGang) 
 
 
 def eviction_candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[KaiVictim]:
-    """Yield the victims that KAI could evict, shares aside: the lowest priority and the newest first.
+    """Yield the Pods that KAI may evict for a gang, ignoring fair shares; lowest priority, newest first.
 
     The Pods above the minimum of a gang go first, one by one, and nothing protects them.
     """
@@ -171,7 +174,7 @@ def eviction_candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[KaiVicti
 
 
 def diverging_ancestors(tree: GangQueues, taker: str, giver: str) -> tuple[GangQueue, GangQueue]:
-    """Return the ancestors of `taker` and `giver` that KAI compares: where their paths from the top part."""
+    """Return the two queues at which the paths from the root to `taker` and to `giver` first differ."""
     pairs = list(zip(tree.path_to_root(taker)[::-1], tree.path_to_root(giver)[::-1], strict=False))
     return next((pair for pair in pairs if pair[0].name != pair[1].name), pairs[-1])
 
@@ -183,7 +186,7 @@ def queue_usage(tree: GangQueues, queue: str) -> dict[str, int]:
 def reclaimable_victims(
     tree: GangQueues, shares: KaiShares, gang: QueuedGang, victims: Iterable[KaiVictim]
 ) -> Iterator[KaiVictim]:
-    """Yield the `victims` of other queues that the shares let `gang` evict, one after the other."""
+    """Yield those victims from other queues that KAI's fair shares allow the gang to evict, in order."""
     if exceeded_fair_shares(tree, shares, gang):
         return
     use = {name: queue_usage(tree, name) for name in tree.queues}

@@ -15,7 +15,7 @@ from ganger.domain.kube.taints import Taint, Toleration
 
 
 class FlavorResource(NamedTuple):
-    """A resource of one flavor. All quota and all usage is counted by pair."""
+    """A (flavor, resource) pair, by which Kueue counts all quota and usage."""
 
     flavor: str
     resource: str
@@ -54,7 +54,7 @@ class ResourceFlavor(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Cohort(msgspec.Struct, frozen=True, kw_only=True):
-    """Queues and cohorts that share quota. One that is only named by another object needs no entry."""
+    """A Kueue Cohort: queues and cohorts that share quota. Implicit cohorts need no such object."""
 
     name: str
     parent: str | None = None
@@ -67,7 +67,7 @@ class Cohort(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
-    """A queue with its quota and policies. The defaults are Kueue's, so it selects no namespace.
+    """A Kueue ClusterQueue with its quota and policies. As in Kueue, the default selects no namespace.
 
     `checks` maps each AdmissionCheck to the flavors that it applies to; none means all.
     """
@@ -105,7 +105,7 @@ class LocalQueue(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class KueuePodSet(msgspec.Struct, frozen=True, kw_only=True):
-    """Pods of one template.
+    """A pod set of a Kueue Workload: a number of Pods with the same template.
 
     `requests` is for one Pod, as Kueue counts it (overhead, defaults and exclusions applied), without `pods`.
     `count` is without reclaimable Pods. `affinity` has the terms of the required node affinity.
@@ -177,11 +177,11 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """All that Kueue reads, by name; `local_queues` and `workloads` by "namespace/name".
+    """All objects that Kueue's decisions depend on, keyed by name, or by "namespace/name".
 
     `namespaces` has the labels of each Namespace that was read. `checks` has for each AdmissionCheck whether
     it is active. `unread` names the kinds, such as "ResourceFlavor", of which the input may lack objects:
-    one of those that is missing gives "cannot tell", and one of another kind does not exist.
+    a missing object of such a kind gives "cannot tell"; any other is taken not to exist.
     `now_us` decides whether a backoff is over.
     """
 

@@ -16,9 +16,10 @@ def queue_sort_key(workload: KueueWorkload) -> QueueSortKey:
 
 
 def heads_in_cycle_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
-    """The heads in the order in which a cycle handles them.
+    """Yield the first Workloads of all queues in the order in which a Kueue cycle handles them.
 
-    With fair sharing the order follows the usage, which the caller may raise in the queue of each head.
+    With fair sharing the order is computed lazily, so it reflects usage that the caller adds for each yielded
+    Workload.
     """
     if not draft.objects.fair_sharing:
         return iter(sorted(bids, key=lambda bid: (bid.choice.level, queue_sort_key(bid.need.workload))))
@@ -26,7 +27,7 @@ def heads_in_cycle_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterato
 
 
 class _Finalist(NamedTuple):
-    """The best head below a node, as the node's parent sees it. The first three fields are its rank."""
+    """The best queue head of a subtree in the fair sharing tournament. Ranked by the first three fields."""
 
     borrows: bool
     share: DominantShare
@@ -38,7 +39,7 @@ class _Finalist(NamedTuple):
 def _fair_sharing_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
     """Yield the heads by a tournament, in which each cohort's child with the lowest share wins.
 
-    Only the path of each winner is computed again.
+    After each winner, only the cohorts above its queue are recomputed.
     """
     tree = draft.tree
     heads = {bid.need.queue.node: bid for bid in bids}

@@ -22,7 +22,7 @@ _BY_RIGHT, _BORROWER, _OWN = range(3)
 
 
 class QuotaNeed(NamedTuple):
-    """The request of a waiting Workload to its queue, and the pairs of it that are `short`."""
+    """A waiting Workload's quota request. `short` lists the flavor resources with too little free."""
 
     workload: KueueWorkload
     queue: ClusterQueue
@@ -35,7 +35,7 @@ class QuotaNeed(NamedTuple):
         return self.queue.within_cluster_queue if own else self.queue.reclaim_within_cohort
 
     def is_within_quota(self, tree: QuotaTree) -> bool:
-        """Whether the queue would borrow none of the short pairs, with the request counted in."""
+        """Return whether the queue can serve the request without borrowing any of the lacking resources."""
         return not any(
             pair in self.short for pair, _ in tree.borrowed_with_extra_usage(self.queue.node, self.request)
         )
@@ -47,7 +47,7 @@ class QuotaNeed(NamedTuple):
 
 
 def preemption_candidates(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) -> list[QuotaUser]:
-    """Return the Workloads of `queue` that use a short pair and that the policy lets it preempt, sorted."""
+    """Return a queue's Workloads that use the needed quota and may be preempted, in victim order."""
     policy = need.preemption_policy_toward(queue)
     if policy == "Never" or draft.is_queue_inactive(queue):
         return []
@@ -56,7 +56,7 @@ def preemption_candidates(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) 
 
 
 def workload_fits(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> bool:
-    """Whether the Workload fits. The usage of `victims` is off the tree already."""
+    """Return whether a Workload fits its quota and topology. Subtract the victims' usage beforehand."""
     tree, queue = draft.tree, need.queue.node
     for pair, amount in need.request.items():
         if not borrowing and tree.used(queue, pair) + amount > tree.nominal_quota(queue, pair):
@@ -67,7 +67,7 @@ def workload_fits(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borro
 
 
 def reprieve_victims(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> None:
-    """Put back each victim that is not needed, from the last but one to the first."""
+    """Remove from `victims` each one that need not be preempted, latest first, and restore its usage."""
     for at in range(len(victims) - 2, -1, -1):
         holder, _ = victim = victims.pop(at)
         draft.tree.add_usage(holder.queue, holder.usage)
@@ -82,9 +82,10 @@ def restore_victim_usage(draft: QuotaDraft, victims: Victims) -> None:
 
 
 class BorrowingQueue(NamedTuple):
-    """Another queue that borrows a short pair, as do all nodes of its `branch` below the common ancestor.
+    """A queue that borrows quota which a waiting Workload of another queue needs.
 
-    `by_right`: the request is within the quota of the waiting Workload's own branch.
+    `branch` is the queue and its cohorts below the common ancestor, all of which borrow. `by_right` means
+    that the request fits the quota of the waiting Workload's own side of the tree.
     """
 
     branch: tuple[QuotaNode, ...]
@@ -92,7 +93,7 @@ class BorrowingQueue(NamedTuple):
 
 
 def borrowing_queues(tree: QuotaTree, need: QuotaNeed) -> Iterator[BorrowingQueue]:
-    """The other queues of the tree from which quota could be taken back."""
+    """Yield the other queues in the cohort tree that borrow quota which the waiting Workload needs."""
     path, request, by_right = tree.path_to_root(need.queue.node), need.request, False
     for own, ancestor in pairwise(path):
         by_right = by_right or all(

@@ -33,7 +33,7 @@ def cluster_queue_of(objects: QuotaObjects, workload: KueueWorkload) -> ClusterQ
 
 
 def workload_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
-    """Yield what in the Workload itself bars its admission, whatever the quota."""
+    """Yield the reasons in the Workload's own spec and status that bar its admission despite free quota."""
     if workload.finished:
         yield QueueStop("finished", "Workload", workload.key)
     if not workload.active:
@@ -48,7 +48,7 @@ def workload_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> Ite
 
 
 def local_queue_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[QueueStop]:
-    """Yield what bars admission on the way to a ClusterQueue: a missing or held queue, or the namespace."""
+    """Yield admission blockers: a missing or stopped LocalQueue, no ClusterQueue, an unselected namespace."""
     key = f"{workload.namespace}/{workload.queue}"
     if (local := objects.local_queues.get(key)) is None:
         yield _missing_object_reason(objects, "LocalQueue", key)
@@ -65,7 +65,7 @@ def local_queue_stop_reasons(objects: QuotaObjects, workload: KueueWorkload) -> 
 
 
 def cluster_queue_stop_reasons(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
-    """Yield what bars all Workloads of `queue`. With a certain reason, Kueue calls the queue inactive."""
+    """Yield the reasons why a ClusterQueue admits nothing. Kueue calls it inactive if one is certain."""
     objects = tree.objects
     yield from _stop_policy_reasons("ClusterQueue", queue.name, queue.stop_policy)
     for flavor in dict.fromkeys(flavor for group in queue.groups for flavor in group.flavors):
@@ -87,7 +87,7 @@ def cluster_queue_stop_reasons(tree: QuotaTree, queue: ClusterQueue) -> Iterator
 
 
 def due_eviction_reason(objects: QuotaObjects, workload: KueueWorkload) -> str | None:
-    """Return Kueue's reason, other than preemption, to evict a Workload with quota; None without one."""
+    """Return why Kueue must evict a Workload that has quota, preemption aside; None if it need not."""
     if workload.reservation is None or workload.finished:
         return None
     if not workload.active or "Rejected" in workload.checks.values():

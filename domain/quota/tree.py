@@ -28,9 +28,10 @@ _FRACTION_BITS = 512
 
 
 class QuotaTree:
-    """The quota and usage of each node and pair. Usage is summed once; `add` and `remove` update it.
+    """The tree of ClusterQueues and cohorts, with the quota and usage of each by flavor and resource.
 
-    A cohort in a cycle has no parent here, and `cohort_cycle` names it: figures at or below it mean nothing.
+    Usage is summed once; `add` and `remove` update it. A cohort whose parents form a cycle counts as a root
+    here, and the figures at or below it are meaningless; see `cohort_cycle`.
     """
 
     def __init__(self, objects: QuotaObjects) -> None:
@@ -115,7 +116,7 @@ class QuotaTree:
         return self._parent.get(node)
 
     def children(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
-        """Return the children of `node`, by kind and name."""
+        """Return the queues and cohorts directly below `node`, sorted by kind and name."""
         return tuple(self._children[node])
 
     def path_to_root(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
@@ -127,11 +128,11 @@ class QuotaTree:
         return [queue for child in self._children[node] for queue in self.queues_under(child)]
 
     def cohort_cycle(self, node: QuotaNode) -> tuple[str, ...]:
-        """The cohorts of the cycle that `node` is in or below, each before its parent; empty without one."""
+        """Return the cohorts at or above `node` that form a cycle, child before parent; empty if none."""
         return self._cycles.get(self._path[node][-1], ())
 
     def flavor_resources(self, node: QuotaNode) -> list[FlavorResource]:
-        """The pairs of which `node` has quota or usage, sorted."""
+        """Return the sorted (flavor, resource) pairs for which a queue or cohort has quota or usage."""
         return sorted({*self._total[node], *(pair for pair, used in self._used[node].items() if used)})
 
     def weight(self, node: QuotaNode) -> Fraction:
@@ -174,21 +175,21 @@ class QuotaTree:
     def usage_above_guarantee(
         self, node: QuotaNode, more: Mapping[FlavorResource, int]
     ) -> dict[FlavorResource, int]:
-        """The part of `more` usage that the parent of `node` would see."""
+        """Return the part of the extra usage that exceeds the node's unlendable quota: its parent's part."""
         return {
             pair: max(0, amount - max(0, self.unlendable_quota(node, pair) - self.used(node, pair)))
             for pair, amount in more.items()
         }
 
     def unused_quota_lent_out(self, node: QuotaNode, pair: FlavorResource) -> int:
-        """The part of its own unused quota that it cannot get now without preemption.
+        """Return how much of a queue's or cohort's unused quota it could get back only by preemption.
 
         Kueue does not record who lends to whom. So this is not a split of what others have borrowed.
         """
         return max(0, self.subtree_quota(node, pair) - self.used(node, pair) - self.free(node, pair))
 
     def free(self, node: QuotaNode, pair: FlavorResource) -> int:
-        """Return how much more `node` can get now, borrowing included; at least 0."""
+        """Return how much more quota a queue or cohort can get now, borrowing included; at least 0."""
         free = 0
         for at, one in enumerate(reversed(self._path[node])):
             used, total = self.used(one, pair), self.subtree_quota(one, pair)
@@ -202,7 +203,7 @@ class QuotaTree:
         return max(0, free)
 
     def potential_available(self, node: QuotaNode, pair: FlavorResource) -> int:
-        """Return how much `node` could get if nothing ran."""
+        """Return how much quota a queue or cohort could get if no Workload used any."""
         *below, root = self._path[node]
         most = self.subtree_quota(root, pair)
         for one in reversed(below):
@@ -212,9 +213,9 @@ class QuotaTree:
         return most
 
     def tightest_limit(self, node: QuotaNode, pair: FlavorResource, *, idle: bool = False) -> BindingLimit:
-        """The limit that bounds `free`, or with `idle` bounds `potential_available`.
+        """Return the borrowingLimit or root nominalQuota that leaves `node` the least free quota.
 
-        Of equal ones it is the nearest.
+        With `idle`, all usage counts as 0. In a tie, the limit nearest to `node` wins.
         """
         *below, root = self._path[node]
         tightest = BindingLimit(root, "nominalQuota", self.subtree_quota(root, pair))
@@ -228,9 +229,9 @@ class QuotaTree:
         return tightest
 
     def borrowing_level(self, node: QuotaNode, pair: FlavorResource, amount: int) -> tuple[int, bool]:
-        """The height of the first node with `amount` left of its total, and whether it has a parent.
+        """Return the cohort height at which a queue borrows `amount`, and whether that is below the root.
 
-        It is 0 if the queue need not borrow, and the root's height if no node has enough.
+        The height is 0 if the queue need not borrow, and the root's if no cohort has enough unused quota.
         """
         *below, root = self._path[node]
         for one in below:
@@ -243,7 +244,10 @@ class QuotaTree:
     def workloads_with_quota(
         self, node: QuotaNode, pair: FlavorResource | None = None
     ) -> list[KueueWorkload]:
-        """Return the Workloads at or below `node` that use quota (of `pair`), by key within each queue."""
+        """Return the Workloads at or below `node` that use quota, optionally of one flavor and resource.
+
+        The Workloads of each queue are sorted by key.
+        """
         return [
             workload
             for queue in self.queues_under(node)
@@ -252,7 +256,7 @@ class QuotaTree:
         ]
 
     def add(self, workload: KueueWorkload) -> None:
-        """Count the reservation of `workload`, if it has one in a queue of the tree and is not finished."""
+        """Count a Workload's reserved quota as used, unless it is finished or its queue is unknown."""
         if (held := workload.reservation) and not workload.finished:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
             if queue in self._holders:
@@ -260,7 +264,7 @@ class QuotaTree:
                 self.add_usage(queue, held.usage)
 
     def remove(self, workload: KueueWorkload) -> None:
-        """Stop counting the reservation of `workload`."""
+        """Stop counting a Workload's reserved quota as used."""
         if held := workload.reservation:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
             if workload.key in self._holders.get(queue, ()):
@@ -289,7 +293,7 @@ class QuotaTree:
                 self.add_workload_usage(workload, 1)
 
     def add_workload_usage(self, workload: KueueWorkload, sign: int) -> None:
-        """Add the usage of `workload` times `sign`, but leave the list of `workloads_with_quota` as it is."""
+        """Add (`sign` 1) or subtract (-1) a Workload's usage, without changing `workloads_with_quota`."""
         if held := workload.reservation:
             self.add_usage(QuotaNode("ClusterQueue", held.cluster_queue), held.usage, sign)
 
@@ -301,9 +305,9 @@ class QuotaTree:
 
 
 class DominantShare(NamedTuple):
-    """A queue's or cohort's share under fair sharing, which compares as a tuple.
+    """A queue's or cohort's share under Kueue's fair sharing. Shares compare as tuples.
 
-    A borrower of weight 0 is above all others, and its `value` is unweighted.
+    A borrower with weight 0 sorts above all others, and its `value` is not divided by the weight.
     """
 
     weightless: bool
@@ -314,7 +318,7 @@ NO_SHARE = DominantShare(False, 0)
 
 
 class FairShares:
-    """The shares in a tree, at its current usage."""
+    """Computes Kueue's fair-sharing share of each queue and cohort from the current usage."""
 
     def __init__(self, tree: QuotaTree) -> None:
         self._tree = tree
@@ -323,7 +327,10 @@ class FairShares:
     def dominant_share(
         self, node: QuotaNode, more: Mapping[FlavorResource, int] | None = None
     ) -> DominantShare:
-        """The largest part of a resource that `node` borrows, with `more` usage, divided by its weight."""
+        """Return the largest fraction of any lendable resource that `node` borrows, divided by its weight.
+
+        `more` is extra usage to add first.
+        """
         tree = self._tree
         if (parent := tree.parent(node)) is None:
             return NO_SHARE

@@ -35,9 +35,9 @@ def uses_capacity_plugin(tree: GangQueues) -> bool:
 
 
 def exceeded_volcano_limits(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
-    """Return the ceilings that bar `gang` from its queue, or else bar its Pods from the nodes.
+    """Return the Volcano queue limits that stop a gang from being enqueued or, once enqueued, placed.
 
-    The size of the cluster is left to `exceeded_cluster_capacity`.
+    The cluster's total size is not checked here: see `exceeded_cluster_capacity`.
     """
     chain = tree.path_to_root(gang.queue)
     asked, held = (gang.minimum, _amounts_counted_at_enqueue) if gang.phase == PENDING else (gang.step, None)
@@ -54,12 +54,12 @@ def exceeded_volcano_limits(tree: GangQueues, gang: QueuedGang) -> list[QuotaOve
 
 
 def exceeded_capabilities(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
-    """Each `capability` that `gang` exceeds, also where the guarantees leave even less."""
+    """Return the queues' `capability` limits that a gang exceeds, ignoring other queues' guarantees."""
     return exceeded_volcano_limits(replace(tree, cluster=None), gang)
 
 
 def exceeded_cluster_capacity(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
-    """Yield where all nodes together are too small for `gang` and the other gangs of its queue.
+    """Yield an overrun for each resource of which the gang and its queue need more than the cluster has.
 
     A queue's `realCapability` is at most the size of the cluster, and Volcano calls this a quota, too.
     """
@@ -71,7 +71,7 @@ def exceeded_cluster_capacity(tree: GangQueues, gang: QueuedGang) -> Iterator[Qu
 
 
 def assume_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
-    """Return `tree` and `gang` as they are once the gang is in its queue, and its Pods exist."""
+    """Return the queues and the gang as if Volcano had enqueued the gang and its Pods existed."""
     if gang.phase != PENDING:
         return tree, gang
     gang = gang._replace(phase="Inqueue", pending=gang.minimum, step=gang.minimum)
@@ -86,7 +86,7 @@ def exceeded_weighted_shares(tree: GangQueues, gang: QueuedGang) -> Iterator[Quo
 
 
 def exceeded_overcommit_limits(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
-    """Yield where the plugin `overcommit` refuses `gang` only because of enqueued, unplaced gangs."""
+    """Yield the `overcommit` plugin's limits that a gang exceeds only because of enqueued, unplaced gangs."""
     inside = (each for each in tree.gangs.values() if each.allocated or each.phase != PENDING)
     gangs = sorted(inside, key=lambda each: (each.since, each.job, each.uid))
     for resource, asked in sorted(gang.minimum.items()) if gang.phase == PENDING else ():
@@ -106,7 +106,10 @@ def exceeded_overcommit_limits(tree: GangQueues, gang: QueuedGang) -> Iterator[Q
 
 
 def queues_over_share(tree: GangQueues, gang: QueuedGang, resource: str) -> Iterator[tuple[str, int, int]]:
-    """The queues above their share of `resource`, with use and share, if that of `gang` would stay in its."""
+    """Yield (name, usage, share) for each queue that uses more than its share of `resource`.
+
+    Yields nothing if `gang` would take its own queue above its share.
+    """
     share = proportion_shares(
         tree, resource, {gang.queue: gang.minimum[resource] - gang.pending.get(resource, 0)}
     )
@@ -121,7 +124,7 @@ def queues_over_share(tree: GangQueues, gang: QueuedGang, resource: str) -> Iter
 
 
 def max_resources_of_queue(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
-    """The most that `queue` can have, for the resources of which that is less than the cluster has."""
+    """Return a queue's maximum of each resource that its `capability` or others' guarantees limit."""
     left = _capacity_after_guarantees(tree, queue)
     return {**left, **{name: min(most, left.get(name, most)) for name, most in queue.limit.items()}}
 
@@ -129,10 +132,10 @@ def max_resources_of_queue(tree: GangQueues, queue: GangQueue) -> dict[str, int]
 def proportion_shares(
     tree: GangQueues, resource: str, more: Mapping[str, int] | None = None
 ) -> dict[str, int]:
-    """Return the share that `proportion` gives each queue with gangs; none if the cluster size is unknown.
+    """Return each queue's share of `resource` by the plugin `proportion`; empty if the total is unknown.
 
-    In rounds, what remains is divided by weight among the queues that can use more. `more` is what
-    queues ask for beyond their Pods.
+    Only queues with gangs get a share. In rounds, the remainder is divided by weight among the queues that
+    can use more. `more` adds to each queue's requests.
     """
     if tree.cluster is None or resource not in tree.cluster:
         return {}
@@ -169,9 +172,9 @@ def _capacity_after_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, 
 
 
 def _amounts_counted_at_enqueue(gang: QueuedGang) -> ByResource:
-    """Return the amounts that Volcano's enqueue counts for `gang`: its minimum once it is in, never more.
+    """Return the resources that Volcano charges to the queue for `gang` when it enqueues other gangs.
 
-    It leaves out Pods with scheduling gates.
+    An enqueued gang is charged its minimum, less its Pods with scheduling gates. No gang is charged more.
     """
     has = {name: min(amount, gang.minimum.get(name, 0)) for name, amount in gang.allocated.items()}
     if gang.phase == "Inqueue" or (gang.phase == "Running" and gang.allocated and not gang.step):

@@ -84,7 +84,7 @@ _SHARE: Final = re.compile(r'"shareID":"([^"]+)"')
 
 
 def words_in_device_selectors(payload: ev.Payload) -> Iterator[str]:
-    """The words of the selectors in `payload`, and the resources in it that select a DeviceClass."""
+    """Yield the words of an event's CEL device selectors, and its resource names that name a DeviceClass."""
     if isinstance(payload, ev.Added | ev.Updated | ev.PodAdded) and payload.object is not msgspec.UNSET:
         yield from map(bytes.decode, _CLASS_RESOURCE.findall(bytes(payload.object)))
         for expression in _EXPRESSION.findall(bytes(payload.object)):

@@ -25,7 +25,7 @@ def is_gpu_label_key(key: str) -> bool:
 
 
 def redact_gpu_value(key: str, value: str, pseudonym: Callable[[str], str]) -> str:
-    """Redact the value of a GPU key. Of a model, only the suffix for MIG or sharing remains."""
+    """Redact a GPU label or annotation value. Share sizes and a model's MIG or SHARED suffix remain."""
     if key in MODEL_LABELS or key.endswith(".product"):
         found = _PRODUCT.fullmatch(value)
         return pseudonym(found[1]) + found[2] if found else pseudonym(value)

@@ -15,23 +15,23 @@ _PREFIX = "x"
 
 
 class Pseudonyms:
-    """Replaces texts with pseudonyms. `codes` has the pseudonym of every piece."""
+    """Replaces names with pseudonyms, piece by piece. A name is split at characters such as `-` and `.`."""
 
     def __init__(self, codes: Mapping[str, str]) -> None:
         self._codes = codes
         self._adopted: dict[str, str] = {}
 
     def add_overrides(self, pseudonyms: Iterable[tuple[str, str]]) -> None:
-        """Give whole texts these pseudonyms, in place of those of their pieces."""
+        """Register (text, pseudonym) pairs that take precedence over piece-by-piece replacement."""
         self._adopted.update(pseudonyms)
 
     def pseudonymize(self, text: str) -> str:
-        """The pseudonym of `text`. All its pieces must be in `codes`."""
+        """Return the pseudonym of `text`. Each of its pieces must have been assigned a pseudonym."""
         return self._adopted.get(text) or _PIECE.sub(lambda piece: self._codes[piece[0]], text)
 
 
 class PieceCollector(Pseudonyms):
-    """Changes nothing, and collects the pieces of all texts."""
+    """A dry run of `Pseudonyms`: returns each text unchanged, and records which pieces need a pseudonym."""
 
     def __init__(self) -> None:
         super().__init__({})
@@ -43,12 +43,12 @@ class PieceCollector(Pseudonyms):
 
 
 def is_like_pseudonym(text: str) -> bool:
-    """Whether every piece of `text` has the form of a pseudonym. A State has no other sign of redaction."""
+    """Whether `text` looks like a pseudonym, such as `x12-x7`. Only this shows that a State is redacted."""
     return all(re.fullmatch(rf"{_PREFIX}\d+", piece) for piece in _PIECE.findall(text))
 
 
 def assign_pseudonyms(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[str, str]:
-    """`codes`, with new pseudonyms for those of `pieces` that have none, in the order of all pieces.
+    """Return the piece-to-pseudonym map extended by new `pieces`. Pseudonyms sort like their pieces.
 
     A pseudonym is `x` with decimal digits, compared like the digits of a fraction between 0 and 1. There is
     always a fraction between two others, so existing pseudonyms never change.
@@ -66,7 +66,7 @@ def assign_pseudonyms(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[s
 
 
 def _pseudonyms_sorting_between(low: str, high: str | None, count: int) -> list[str]:
-    """`count` codes between two others, evenly distributed and as short as possible."""
+    """Return `count` pseudonyms that sort between `low` and `high`, evenly spaced, as short as possible."""
     width = max(1, len(low), len(high or ""))
     while True:
         bottom = int(low.ljust(width, "0")) if low else 0

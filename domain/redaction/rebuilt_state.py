@@ -30,9 +30,9 @@ _COPIED_ENTITY_FIELDS: Final = (
 
 
 def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
-    """Return whether folding the `carried` events again, without pseudonyms, gives the `saved` State.
+    """Whether replaying a record's carried-over events, unredacted, reproduces its saved State.
 
-    The condition PodScheduled may differ: ganger derives some of them from objects that are gone.
+    PodScheduled conditions are not compared: some were derived from objects that are gone.
     """
     try:
         state = rebuild_redacted_state(saved, carried, lambda payload: payload)
@@ -46,7 +46,7 @@ def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
 def rebuild_redacted_state(
     saved: State, carried: Iterable[ev.Event], redacted: Callable[[ev.Payload], ev.Payload]
 ) -> State:
-    """Rebuild `saved` from its `carried` events, each `redacted`. Raises CorruptLog if they are too few."""
+    """Rebuild a saved State by replaying its events, redacted. Raises CorruptLog if events are missing."""
     state = State()
     state.other_objects = {kind: {} for kind in saved.other_objects}
     state.read_objects = {kind: {} for kind in saved.read_objects}
@@ -104,7 +104,7 @@ def _copy_positions_and_times(saved: State, state: State) -> None:
 def _pair_saved_with_rebuilt(
     old: Mapping[str, _Record], new: Mapping[str, _Record]
 ) -> list[tuple[_Record, _Record]]:
-    """Each saved record with the rebuilt one. Pseudonyms have the order of the names."""
+    """Pair each saved object with its redacted copy by sort order, which pseudonyms preserve."""
     if len(old) != len(new):
         raise CorruptLog("the carried events do not lead to the saved state")
     return [(old[name], new[code]) for name, code in zip(sorted(old), sorted(new), strict=True)]

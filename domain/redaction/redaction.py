@@ -177,12 +177,11 @@ _TYPES = frozenset(
 
 
 class Redactor:
-    """Replaces names in facts by pseudonyms.
+    """Replaces the names in events by pseudonyms.
 
-    `numeric` are the keys of labels that are compared as numbers somewhere. Their whole numbers are amounts,
-    and remain. `selected` are the `words_in_device_selectors` of the log. What they name remains.
-    `gpu_classes` are the DeviceClasses that are for GPUs by their names. Their pseudonyms are added to
-    `gpuResources`.
+    Integer values remain for the label keys in `numeric`, which are compared as numbers somewhere. Device
+    attributes and DeviceClasses remain if they are in `selected`, the log's `words_in_device_selectors`. The
+    pseudonyms of `gpu_classes`, the DeviceClasses whose names mark them as GPUs, are added to `gpuResources`.
     """
 
     def __init__(
@@ -200,7 +199,7 @@ class Redactor:
     # Payloads
 
     def redact_payload(self, payload: ev.Payload) -> ev.Payload:
-        """Return `payload` with pseudonyms. Texts that give a reason become `REDACTED`."""
+        """Return an event's payload with pseudonyms for names, and `REDACTED` for free-text messages."""
         payload = redact_messages(payload)
         changed: dict[str, Any]
         match payload:
@@ -272,11 +271,11 @@ class Redactor:
         return msgspec.structs.replace(payload, **changed)
 
     def _redact_kind(self, kind: str) -> str:
-        """Redact a kind, with or without its API group, or a resource. Here it stays as it is."""
+        """Return a kind or resource name unchanged. A subclass may override this to redact it."""
         return kind
 
     def _redact_read_object(self, payload: ev.ObjectObserved | ev.ObjectGone) -> dict[str, Any]:
-        """Return the redacted fields. Without the declaration of its kind, only an object's name stays."""
+        """Return an observed object's event fields, redacted. Its manifest shrinks to name and namespace."""
         named = {"key": self.name(payload.key), "kind": self.name(payload.kind)}
         if isinstance(payload, ev.ObjectGone):
             return named
@@ -285,7 +284,7 @@ class Redactor:
         return {**named, "about": (), "object": msgspec.Raw(body)}
 
     def adopt_generated_pseudonyms(self, recorded: ev.Payload, decided: ev.Payload) -> None:
-        """Use the names that the `decided` event generated as the pseudonyms of those in `recorded`."""
+        """Map the claim names and IDs generated in a recorded event to those of its redacted replay."""
         self._names.add_overrides(
             zip(
                 claims.scheduler_generated_names(recorded),
@@ -358,7 +357,7 @@ class Redactor:
         )
 
     def redact_advice(self, advice: ev.Advised) -> ev.Advised:
-        """`advice` with pseudonyms, but for the texts of its findings."""
+        """Return an Advised event with pseudonyms for names. Its free-text messages are not redacted here."""
         return msgspec.structs.replace(
             self._redact_attempt(advice),
             binding=None if advice.binding is None else self._redact_pod_and_node(advice.binding),
@@ -483,7 +482,7 @@ class Redactor:
                 return self.name(text)
 
     def _redact_requirement(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        """Redact a label requirement, a taint or a toleration; its values by the rule for its key."""
+        """Redact a label requirement, a taint or a toleration. Its values are redacted like label values."""
         key = fields.get("key", "")
         redacted = self._redact_fields(fields)
         if fields.get("values"):
@@ -647,13 +646,13 @@ def redact_messages(payload: ev.Payload) -> ev.Payload:
 
 
 def _is_gpu_reservation_pod(metadata: Mapping[str, Any]) -> bool:
-    """Whether the Pod reserves a card. Only its name shows that, and the name gets a pseudonym."""
+    """Whether this is a KAI Pod that reserves a GPU. Its name shows that, so check before redacting."""
     key = f"{metadata.get('namespace')}/{metadata['name']}"
     return has_kai_reservation_marks(key, (metadata.get("labels") or {}).items())
 
 
 def _redact_unless_api_word(text: str) -> str:
-    """Preserve a word of an API, such as the reason of a condition. Any other text may be a name."""
+    """Return `text` if it is a plain word, such as a condition's reason, or empty; else `REDACTED`."""
     return text if _WORDS.fullmatch(text) else _redact_if_set(text)
 
 

@@ -29,11 +29,11 @@ _NO_ENTITY: Final = ""
 
 
 class CapacityBound:
-    """An upper bound on the Pods that fit after preemption. It caches, so make a new one once Pods end.
+    """An upper bound on how many Pods fit after preemption. Results are cached: rebuild it when Pods end.
 
-    With the time `now`, capacity that is nominated or reserved counts as used. The bound is then too low for
-    an entity that has such capacity itself, unless the entity is `holder` and its only reservation is a hold.
-    With `backfills`, held nodes count as free.
+    If `now` is given, nominated and reserved capacity counts as used. So the bound is too low for an entity
+    with its own nomination or reservation, unless that is only a hold and the entity is passed as `holder`.
+    If `backfills` is set, held nodes count as free.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class CapacityBound:
         self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 
     def may_fit(self, demand: Demand, avoided: Collection[str] = ()) -> bool:
-        """Return False if `demand` cannot be met outside the `avoided` nodes; True is not certain."""
+        """Return False if the Pods certainly do not fit outside the `avoided` nodes, True if they might."""
         if not len(self._state.nodes):
             return False
         columns = self._usage_after_preemption(demand).columns

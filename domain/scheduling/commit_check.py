@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 
 def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
-    """Whether `decision` may be committed after `event`, which came after its snapshot.
+    """Whether a scheduling decision may still be committed after an event that it did not see.
 
-    It may not if the event changed something that it relies on: see the fields of Decision. New members and
-    new groups of the tree make no difference, unless members are running already. `state` is that of the
-    snapshot, or a later one before the event.
+    False if the event changed something that the decision relies on: see the fields of Decision. New member
+    Pods and child groups matter only if members are running already. `state` is the State before the event,
+    no older than the decision's snapshot.
     """
     if _adds_anti_affinity(event.payload, state) or (
         decision.rules and _affects_inter_pod_rules(event.payload)
@@ -109,7 +109,7 @@ def _is_bound_member(decision: "Decision", group: str | None, node: str | None) 
 
 
 def _bound_pod_may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
-    """Whether a bound Pod may be in a new group of the decision's tree, and so decide its domain."""
+    """Whether an added, bound Pod may belong to the decided group tree, and so fix its topology domain."""
     if added.group is None or added.node is None or not decision.attempt.entity.startswith(f"{COMPOSITE}/"):
         return False
     root = state.chain_to_root(added.group).root
@@ -123,10 +123,9 @@ def _is_other_entity_attempt(
 
 
 def _adds_anti_affinity(payload: ev.Payload, state: State) -> bool:
-    """Whether a Pod with anti-affinity was put on a node.
+    """Whether the event puts a Pod with anti-affinity on a node.
 
-    If another worker bound a Pod that is not in `state` yet, nothing is known of its rules, so the answer is
-    yes.
+    Also True if it binds a Pod that is not in `state` yet, since that Pod's rules are unknown.
     """
     match payload:
         case ev.PodBound() | ev.PodAssumed() as bound:
@@ -215,7 +214,7 @@ def _affects_inter_pod_rules(payload: ev.Payload) -> bool:
 
 
 def _affects_volume_claims(payload: ev.Payload, state: State) -> bool:
-    """Whether a Pod that has volumes, or may have, is on a node now: it can use a claim for one Pod."""
+    """Whether the event puts a Pod that may have volumes on a node, where it could take a single-Pod PVC."""
     if isinstance(payload, ev.PodBound | ev.PodAssumed):
         pod = state.pods.get(payload.pod)
         return pod is None or pod.spec.volumes is not None

@@ -62,7 +62,7 @@ from ganger.domain.state.state import State
 
 
 def decide(state: State, now: int) -> Decision | None:
-    """Try the first entity that is due at `now`; None if none is. `state` stays as it is."""
+    """Try to schedule the next due Pod or group; return the decision, or None. Does not modify `state`."""
     return policy_of(state).next_decision(now, lambda entity: decide_for(state, entity, now))
 
 
@@ -75,14 +75,14 @@ def next_decision_time(state: State, now: int) -> int | None:
 
 
 def with_scheduler_version(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
-    """Return a decision's batch as if the version `scheduler` had made it, to compare it with a log."""
+    """Return a decision's events with the scheduler version replaced, to compare them with a logged batch."""
     return tuple(
         replace(each, scheduler=scheduler) if isinstance(each, GroupAttempted) else each for each in payloads
     )
 
 
 def decide_for(state: State, entity: Entity, now: int) -> Decision:
-    """Try `entity`, which must not be gated, whether it is its turn or not. `state` stays as it is."""
+    """Try to schedule an ungated Pod or group, ignoring the queue order. Does not modify `state`."""
     # 1. Try to place the pending Pods. If they do not fit, look for victims.
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
@@ -123,11 +123,11 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
 
 
 class _AttemptResult(msgspec.Struct, frozen=True):
-    """The findings of an attempt.
+    """The result of one scheduling attempt, before it is turned into events.
 
-    `bindings` are Pods with the names of their nodes, in order. `nominations` are the new nominated nodes by
-    Pod; None means that the nominations do not change. `victims` must end before the Pods can start. `claims`
-    are the events about volumes and devices. The Pods with the keys `assumed` must wait for their claims.
+    `bindings` are (Pod, node name) pairs, in order. `nominations` maps Pods to new nominated nodes; None
+    means no change. `victims` must end before the Pods can start. `claims` are the events about volumes and
+    devices. `assumed` has the keys of the Pods that must wait for their claims.
     """
 
     outcome: str
@@ -155,9 +155,9 @@ class _AttemptResult(msgspec.Struct, frozen=True):
 def _try_with_placement_preferences(
     policy: Policy, entity: Entity, try_by: Callable[[Policy], _AttemptResult]
 ) -> _AttemptResult:
-    """The attempt by the first of the policy's preferences that has room, else by the policy itself.
+    """Return the attempt on the most preferred set of nodes that has room, else the attempt on all nodes.
 
-    An entity that fits evicts no Pod for a preference.
+    If the Pods fit without preemption, no Pod is evicted just to get preferred nodes.
     """
     baseline = try_by(policy)
     if not (baseline.bindings or baseline.victims) or not (
@@ -301,7 +301,7 @@ def _refused_attempt_result(
 
 
 def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _AttemptResult:
-    """Try the pending members of `tree`. Members that are being deleted count only in step 1."""
+    """Try to place a group tree's pending Pods. Terminating Pods are validated, but not placed."""
     state = policy.state
     # 1. Check that the groups and Pods agree, for example on their scheduler name.
     fault = find_tree_fault(state, tree, waiting)
@@ -348,7 +348,10 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
 
 
 def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
-    """The unused claims to deallocate. kube-scheduler 1.37 skips this for trees and topology constraints."""
+    """Return events that deallocate a refused group's unused ResourceClaims.
+
+    As in kube-scheduler 1.37, there are none for group trees or with a topology constraint.
+    """
     group = refused.branch.group
     if group.topology_key is not None:
         return ()
@@ -359,7 +362,7 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
 
 
 def _retry_tree_without_victims(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
-    """Try `root` again for preemption. `usage` is unchanged afterwards.
+    """Try to place the group tree again, with the preemption victims removed. Restores `usage` afterwards.
 
     The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
     kube-scheduler 1.37.2 includes them when it checks which victims can be reprieved.
@@ -390,7 +393,7 @@ def _nodes_that_pin_topology_domain(state: State, tree: Tree, *, constrained: bo
 
 
 def group_findings(state: State, outcome: GroupOutcome, answer: str | None) -> tuple[GroupFinding, ...]:
-    """One finding for each group of the tree, parents first; `answer` is the message of preemption."""
+    """Return a finding for each group of the tree, parents first. `answer` is the preemption message."""
     return tuple(_walk_group_findings(state, outcome, None, answer))
 
 
@@ -424,7 +427,7 @@ def _walk_group_findings(
 
 
 def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
-    """For each PodGroup in turn, one finding for each shape and message, with all its members."""
+    """Return findings on the Pods that did not fit: one for each PodGroup, Pod shape and failure message."""
     findings: list[ShapeFinding] = []
     for below in outcome.walk_outcomes():
         merged: dict[tuple[PodShape, str], UnfitMembers] = {}
@@ -444,7 +447,7 @@ def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
 def _shape_finding(
     shape: PodShape, diagnosis: Diagnosis, pods: tuple[str, ...], preemption: str | None = None
 ) -> ShapeFinding:
-    """Build the finding for `pods` of one `shape` that fit nowhere; `preemption` ends its message."""
+    """Build the finding for identical Pods that fit on no node, with any preemption message appended."""
     message = diagnosis.message if preemption is None else f"{diagnosis.message} {preemption}"
     return ShapeFinding(
         message=message,

@@ -6,7 +6,7 @@ from ganger.domain.log.events import GroupAttempted, Payload, PodAssumed, PodBou
 
 
 class Decision(msgspec.Struct, frozen=True):
-    """The decision of a cycle at `at` microseconds, on the State of position `snapshot`.
+    """The result of one scheduling cycle, made at time `at` (microseconds) from log position `snapshot`.
 
     `payloads` are the batch to append, GroupAttempted first; `cause` is the position of the change that led
     to it. The other fields list what the decision relies on, so that it can be checked against later events:

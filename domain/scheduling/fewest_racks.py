@@ -27,7 +27,11 @@ _UNLIMITED: Final = 2**31
 
 
 class _Rack(NamedTuple):
-    """A rack with its room. `path` has its label values, widest level first: racks can share a name."""
+    """A rack, with the number of the group's Pods that fit in it (`room`).
+
+    `path` has its topology label values, widest level first, since racks in different blocks can share a
+    name.
+    """
 
     path: tuple[str | None, ...]
     rows: Rows
@@ -38,7 +42,7 @@ class _Rack(NamedTuple):
 def try_in_fewest_racks(
     branch: GroupToTry, members: Sequence[Member], usage: NodeUsage, attempt: Callable[[NodeUsage], T | None]
 ) -> T | None:
-    """The result of `attempt` on the fewest racks where it succeeds for `members`; None if there are none."""
+    """Place the members on as few racks as possible; return the result of `attempt`, or None on failure."""
     assert branch.prefers
     required = branch.group.topology_key
     levels = (*([required] if required else ()), *branch.prefers)
@@ -76,7 +80,7 @@ def try_in_fewest_racks(
 
 
 def _members_of_main_gpu_shape(members: Sequence[Member], usage: NodeUsage) -> list[Member]:
-    """Of the sets of members that request the same, the set with the most GPUs, then with the most Pods."""
+    """Group members by requests; return the group with the most GPUs in total, then the most Pods."""
     kinds: dict[object, list[Member]] = {}
     for pod, shape in members:
         kinds.setdefault((shape.requests, shape.claimant is None), []).append((pod, shape))
@@ -90,7 +94,7 @@ def _members_of_main_gpu_shape(members: Sequence[Member], usage: NodeUsage) -> l
 def _racks_sorted_by_room(
     branch: GroupToTry, levels: Sequence[str], main: Sequence[Member], usage: NodeUsage
 ) -> list[_Rack]:
-    """All racks with their room for `main`: first those with running members, then by room."""
+    """Return all racks: first those with running members, then those where the most `main` Pods fit."""
     shape, columns = main[0][1], usage.columns
     allowed = node_eligibility(usage, shape.without_claims).allowed
     capacity = np.where(allowed, usage.count_fitting_pods(shape, slice(None), _UNLIMITED), 0)
@@ -110,9 +114,9 @@ def _racks_sorted_by_room(
 
 
 def _domains_with_room(racks: Sequence[_Rack], depth: int, needed: int) -> Iterator[tuple[int, list[_Rack]]]:
-    """The domains with paths of length `depth` that have all running members, and room for `needed` more.
+    """Yield the topology domains at level `depth` that contain all running members and fit `needed` more.
 
-    Of each: how many racks it takes, and all its racks in the order in which to take them.
+    Each item is the number of racks required, and all racks of the domain in order of preference.
     """
     domains: dict[tuple[str | None, ...], list[_Rack]] = {}
     for rack in racks:
@@ -127,7 +131,7 @@ def _domains_with_room(racks: Sequence[_Rack], depth: int, needed: int) -> Itera
 
 
 def _best_fit_racks(domain: Sequence[_Rack], count: int, needed: int) -> list[_Rack]:
-    """The first `count` racks, but the last is the smallest that will do, to leave large racks to others."""
+    """Pick the first `count` racks, swapping the last for the smallest that suffices, to save large racks."""
     *first, last = domain[:count]
     if not last.has_members:
         rest = needed - sum(rack.room for rack in first)

@@ -55,11 +55,11 @@ def try_pod_group(
     most: int | None = None,
     needed: AbstractSet[str] = frozenset(),
 ) -> LeafResult:
-    """Try `members` in order. `bound` other members of the group are on nodes already.
+    """Try to place a PodGroup's pending members in order; `bound` counts those already on nodes.
 
-    The attempt stops as soon as the quorum check fails, or a member with a key in `needed` does not fit. Once
-    `minimum` is met, it goes on until `most` members are placed, or all were tried. On success, the placed
-    members stay assumed in `usage`.
+    Fails as soon as `minimum` is out of reach, or a Pod whose key is in `needed` does not fit. Otherwise
+    continues until `most` Pods are placed, or all were tried. On success, the placed Pods stay assumed in
+    `usage`.
     """
     result = LeafResult(succeeded=False, scheduled=bound, remaining=len(members))
     # 1. With too few Pods, the gang is refused before any node is evaluated.
@@ -119,7 +119,7 @@ def _try_members_of_shape(
     needed: AbstractSet[str],
     result: LeafResult,
 ) -> int | None:
-    """Try members of one shape. If the quorum check or a filter fails, return how many were tried.
+    """Place identical Pods, updating `result`. Return how many were tried if the gang fails, else None.
 
     A member that does not fit leaves the nodes unchanged, so the members after it do not fit either.
     """

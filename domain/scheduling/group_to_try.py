@@ -47,9 +47,9 @@ class GroupToTry(NamedTuple):
         )
 
     def children_with_limits(self) -> "Iterator[tuple[GroupToTry, int | None]]":
-        """The children in order, each with a limit: it is not tried if so many groups have started.
+        """Yield (child group, limit) pairs. Skip a child once `limit` earlier children have started.
 
-        The limit is `most`, less the children that come later and run already. None means no limit.
+        The limit is `most` minus the later children that already run. None means no limit.
         """
         if self.most is None:
             yield from ((child, None) for child in self.children)
@@ -108,7 +108,7 @@ def _has_required_affinity(pod: Pod) -> bool:
 
 
 def _member_sort_key(pod: Pod) -> tuple[int, int, int, str]:
-    """The sort key in a group: Pods that failed more often first, then older ones."""
+    """Return the key that orders a group's Pods: most failed attempts first, then oldest first."""
     return (-pod.attempts, pod.queued_us, pod.arrival, pod.key)
 
 
@@ -123,7 +123,7 @@ def pods_to_try(state: State, entity: Entity) -> list[Pod]:
 def build_group_to_try(
     state: State, tree: Tree, members: Sequence[Member], prepare: Callable[[State, GroupToTry], GroupToTry]
 ) -> GroupToTry:
-    """The GroupToTry for `tree`, with the `members` of all its PodGroups. `prepare` adjusts each group."""
+    """Build the GroupToTry tree, assigning each Pod to its PodGroup and calling `prepare` on every group."""
     by_group: dict[str | None, list[Member]] = {}
     for member in members:
         by_group.setdefault(member[0].group, []).append(member)

@@ -105,11 +105,10 @@ class GroupOutcome(msgspec.Struct):
 
 
 def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Try the tree of `root` as a whole. On success, the placed members stay assumed in `usage`.
+    """Try to place a whole group tree. On success, the placed Pods stay assumed in `usage`.
 
-    With `lean`, a greedy pass in which some group fails is followed by a lean pass
-    (`_retry_with_minimums_first`). A tree that succeeds without placing any Pod is refused, so that
-    preemption is tried.
+    If `lean` is set and some group fails, the tree is retried with each group's minimum placed first. A tree
+    that succeeds without placing any Pod counts as unschedulable, so that preemption is tried.
     """
     outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
@@ -119,7 +118,7 @@ def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> 
 
 
 def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Try the tree of `root`, without passing failures down. It can succeed without placing a Pod."""
+    """Like `schedule_tree`, but child groups do not inherit failures, and placing no Pod can be a success."""
     # 1. The greedy pass: each group gets all members that fit before the next group is tried.
     outcome = _schedule_group(root, usage, alone=root.is_leaf)
     # 2. If a group failed, its siblings may have used the capacity for members beyond their minimum.
@@ -138,7 +137,7 @@ def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> Group
 
 
 def _retry_with_minimums_first(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> GroupOutcome:
-    """Retry with only each group's minimum first; return that outcome if it starts more than `greedy`."""
+    """Retry the tree, placing each group's minimum first. Fall back to `greedy` unless more groups start."""
     if greedy.status is GroupStatus.ERROR:
         return greedy
     # 1. Undo the greedy pass, and start as many groups as possible, each with only its minimum.
@@ -195,7 +194,7 @@ def _start_extra_groups(outcome: GroupOutcome, usage: NodeUsage) -> list[PlacedP
 
 
 def usage_in_domain(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
-    """The part of `usage` in the domain of `outcome`; `usage` itself if the group has no domain."""
+    """Return the node usage restricted to the group's chosen topology domain; unrestricted if it has none."""
     key = outcome.branch.group.topology_key
     if key is None or outcome.domain is None:
         return usage
@@ -229,7 +228,7 @@ def _place_extra_members(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed
 
 
 def tree_error_outcome(root: GroupToTry, fault: Fault) -> GroupOutcome:
-    """The outcome of a tree that breaks a rule, so that nothing of it is tried."""
+    """Return an error outcome for every group of a tree that is invalid and so is not tried."""
     outcome = _error_outcome(root, fault)
     _propagate_failure(outcome, None)
     return outcome
@@ -246,9 +245,10 @@ def _assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
 
 
 def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupOutcome:
-    """Try one group on the nodes of `usage`. `alone` means that it is a PodGroup without a parent.
+    """Try to place one group, honouring its required or preferred topology.
 
-    The message of a refusal mentions placements, unless the group is alone and has no constraint.
+    `alone` marks a PodGroup without a parent. Its failure message mentions placements only if it has a
+    topology constraint; that of any other group always does.
     """
     if branch.prefers is not None:
         return _schedule_in_fewest_racks(branch, branch.prefers[-1], usage, alone=alone)
@@ -315,7 +315,7 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 
 
 def _blame_misfit_on_leader_pod(misfit: UnfitMembers, subgroup: GroupToTry) -> UnfitMembers:
-    """Return `misfit` as a refusal of the leader. The message mentions a stand-in that did not fit."""
+    """Attribute a failed fit to the leader Pod, noting in the message if a follower placeholder caused it."""
     (leader, _), *followers = subgroup.members
     diagnosis = misfit.diagnosis
     if misfit.pods[0] is not leader:
@@ -386,7 +386,7 @@ def _error_outcome(branch: GroupToTry, fault: Fault) -> GroupOutcome:
 
 
 def _filter_error_outcome(branch: GroupToTry, misfit: UnfitMembers) -> GroupOutcome:
-    """The Pod on which a filter has failed gets the filter's error. The others get the error of the group."""
+    """Return the group's outcome after a filter error: one Pod gets that error, the others a group error."""
     outcome = _error_outcome(
         branch, Fault(TreeRule.FILTER, texts.other_member_failed_text(misfit.diagnosis.message))
     )
@@ -429,7 +429,7 @@ def _propagate_failure(outcome: GroupOutcome, cause: GroupOutcome | None) -> Non
 
 
 class _DomainTrial(NamedTuple):
-    """The `outcome` of a group in the domain `name`, and the `usage` of the domain's nodes afterwards."""
+    """The result of trying a group in one topology domain, with the usage of its nodes afterwards."""
 
     name: str
     usage: NodeUsage
@@ -459,7 +459,7 @@ def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutco
 def _choose_domain_trying_each(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """Try the group in each of the domains `numbers`, and assume it in the best one."""
+    """Try the group in each candidate topology domain in turn, and assume its Pods in the best one."""
     trials = {}
     for number in numbers:
         trials[number] = _try_domain(branch, usage, key, number)
@@ -488,7 +488,7 @@ def _choose_domain_trying_each(
 
 
 def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> AmountArray:
-    """Sum the usage of the members in `placed`: shape (R + 2,), as in `NodeUsage.used`."""
+    """Sum the resources that the placed Pods use, as a vector with the rows of `NodeUsage.used`."""
     taken: AmountArray = np.zeros(len(usage.used), dtype=np.int64)
     for shape, alike in groupby(placed, key=lambda each: each.shape.without_claims):
         taken = taken + usage.usage_per_pod(shape) * sum(1 for _ in alike)
@@ -496,12 +496,12 @@ def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> AmountArra
 
 
 def _domain_to_report(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> int:
-    """The domain that the message of a refusal is about."""
+    """Return the topology domain to name in a failure message: the one with the most nominated members."""
     return most_nominated_domain(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
 
 
 def _failing_group(refused: GroupOutcome) -> GroupOutcome:
-    """The group that made the quorum check of `refused` fail: a descendant, or the group itself."""
+    """Return the descendant whose failure made this group miss its minimum, or else the group itself."""
     below = [child for child in refused.children if child.status is GroupStatus.UNSCHEDULABLE]
     return _failing_group(below[-1]) if below else refused
 
@@ -509,7 +509,7 @@ def _failing_group(refused: GroupOutcome) -> GroupOutcome:
 def _choose_domain_by_counting(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """Assume the group in its best domain, found by counting the Pods that fit. Only that is tried."""
+    """Pick the best topology domain by counting how many Pods fit in each, and place the group only there."""
     survey = predict_outcome_per_domain(branch, usage, key)
     fitting = [number for number in numbers if survey.tallies[number].succeeded]
     if fitting:
@@ -527,9 +527,9 @@ def _choose_domain_by_counting(
 def _choose_domain_trying_all_at_once(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """Assume the group in its best domain, found by placing it in all domains at once.
+    """Pick the best topology domain by simulating all domains in one pass, and place the group there.
 
-    A refusal needs the single trials.
+    If none fits, each domain is tried separately to find the reasons.
     """
     found = try_all_domains_at_once(branch, usage, key)
     fitting = [number for number in numbers if found.succeeded[number]]
@@ -552,7 +552,7 @@ def _assume_pods_of_domain_trial(trial: _DomainTrial, usage: NodeUsage) -> Group
 
 
 def _outcome_when_no_domain_fits(shown: _DomainTrial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
-    """The outcome if the group fits in no domain. Its message is about the domain of `shown`."""
+    """Return the outcome of a group that fits in no topology domain, quoting one domain's message."""
     outcome = shown.outcome
     outcome.text = texts.no_placement_text(len(findings), outcome.text)
     outcome.domain, outcome.placements = shown.name, findings

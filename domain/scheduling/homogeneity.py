@@ -35,17 +35,17 @@ class TreeRule(enum.Enum):
 
 
 class Fault(NamedTuple):
-    """The broken rule, and Kubernetes' text for it."""
+    """An error that stops a group tree from being scheduled: the violated rule and Kubernetes' message."""
 
     rule: TreeRule
     text: str
 
 
 def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
-    """Return the first mismatch among the groups, pending `members` and bound Pods of `tree`, or None.
+    """Return why a group tree is invalid, such as mixed priorities or too many levels; None if valid.
 
-    Gangs of other systems and of Kubernetes 1.35 have no such rules. But in a real cluster, ganger binds
-    no gang that it shares with another scheduler.
+    Third-party gangs and those of Kubernetes 1.35 are exempt, except that in a real cluster all Pods of any
+    gang must name the same scheduler.
     """
     if state.schedules:
         first = members[0].spec.scheduler

@@ -21,7 +21,7 @@ from ganger.domain.state.unread_claims import claims_that_can_be_evaluated
 
 
 def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
-    """The node usage for `own` Pods: by their profile, and with volumes and devices if they need any."""
+    """Build the node usage for trying these Pods, with their scheduler profile and volumes and devices."""
     usage = state.nodes.usage_for_cycle(state.profile_for(own))
     if state.has_claims(own):
         cycles = {
@@ -35,8 +35,7 @@ def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
 
 
 def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> NodeUsage:
-    """The node usage for `own` Pods of `priority`, in which other nominated Pods of the same or a higher
-    priority have their resources reserved."""
+    """Build the node usage for these Pods, reserving for other nominated Pods of equal or higher priority."""
     usage = node_usage_for(state, own)
     if state.nominated:
         rules = inter_pod_rules_apply(state, own)
@@ -49,7 +48,7 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
 
 
 def blocking_nominated_pods(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
-    """The nominated Pods whose capacity `own` Pods of `priority` must leave free."""
+    """Yield the nominated Pods of at least `priority`, except those in `own`. Their room must stay free."""
     mine = {pod.key for pod in own}
     for key in state.nominated:
         pod = state.pods[key]
@@ -67,10 +66,10 @@ def nominated_row_if_fits(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | 
 def nomination_changes(
     state: State, entity: Entity, waiting: Iterable[Pod], nominations: Mapping[str, str]
 ) -> Iterator[PodNominated]:
-    """The changes after an attempt for `entity`: of each of its `waiting` Pods, and of others.
+    """Yield a PodNominated event for each Pod whose nominated node changes after an attempt.
 
-    `nominations` are the nominated nodes by Pod. If a single Pod preempts on a node, Pods of lower priority
-    lose their nomination to it.
+    `nominations` maps the job's Pods to their new nodes. If a single Pod preempts on a node, Pods of lower
+    priority lose their nomination to that node.
     """
     for pod in waiting:
         node = nominations.get(pod.key)

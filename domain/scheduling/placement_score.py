@@ -24,11 +24,10 @@ _PARTIAL_UPDATE_RATIO = 8
 
 
 class ScoredResources(NamedTuple):
-    """The S resources by which domains are compared: those of the profile that some node has.
+    """The resources used to score topology domains: those in the scheduler profile that some node offers.
 
-    `allocatable` and `used` are their rows in the arrays of `NodeUsage`. `weights`, of shape (S, 1), are
-    those of the profile; `always`, of the same shape, is whether a resource counts for groups that do not
-    request it.
+    `allocatable` and `used` are their row indexes in the arrays of `NodeUsage`. `weights` and `always` are
+    column vectors: each resource's weight, and whether it counts even for groups that do not request it.
     """
 
     allocatable: list[int]
@@ -55,11 +54,11 @@ def best_domain(
     placed: Sequence[int] | NDArray[np.int64],
     asked: AmountArray,
 ) -> int:
-    """The best of the domains `numbers` of `key` for a group, of equal ones the first.
+    """Return the index of the best-scoring candidate topology domain for a group; the first in a tie.
 
-    For each of these n, `placed` is how many members fit, and `asked`, of shape (R + 2, n), what they take
-    together, as in `NodeUsage.used`. Running members do not count: if there are any, there is only one
-    domain.
+    For each candidate in `numbers`, `placed` has how many members fit, and `asked` has a column with their
+    total usage, laid out like `NodeUsage.used`. Running members are ignored: with any, there is only one
+    candidate.
     """
     if len(numbers) == 1:
         return numbers[0]
@@ -71,10 +70,10 @@ def best_domain(
 
 
 def domain_utilization(usage: NodeUsage, key: str, numbers: Sequence[int], asked: AmountArray) -> AmountArray:
-    """Return how full n domains are with `asked` on top, each as one node: shape (n,), in percent.
+    """Return each topology domain's utilization in percent after adding the group's requests.
 
-    That can be more than a domain has, since containers without a request count with a default: then it is
-    100. The mean leaves out resources that the domain does not have.
+    It is a weighted mean over the resources that the domain has. Each is capped at 100, since the defaults
+    for containers without requests can exceed the capacity.
     """
     by = scored_resources(usage)
     allocatable = usage.columns.allocatable_by_domain(key)[by.allocatable][:, numbers]
@@ -86,7 +85,7 @@ def domain_utilization(usage: NodeUsage, key: str, numbers: Sequence[int], asked
 
 
 class DomainUsage(NodeCache):
-    """The used resources of the D domains of `key`.
+    """A cache of the used resources, summed for each topology domain of one node label.
 
     As in Kubernetes, a node that has none of a resource does not count for it, whatever runs there.
     """

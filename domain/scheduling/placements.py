@@ -15,7 +15,7 @@ from ganger.domain.state.objects import Pod
 
 
 class RunningMember(NamedTuple):
-    """A member on a node: its name, and the labels of the node; none if the node does not exist."""
+    """A bound member Pod's name and its node's labels, which are empty if the node does not exist."""
 
     name: str
     labels: Mapping[str, str]
@@ -30,10 +30,10 @@ class UndeterminedDomain(Exception):
 
 
 def candidate_domains(columns: NodeColumns, key: str, running: Iterable[RunningMember]) -> list[int]:
-    """The numbers of the domains of `key` in which a group can be, sorted by name.
+    """Return the indexes of the topology domains that a group may use, sorted by domain name.
 
-    If members are running, it is only theirs. Raises UndeterminedDomain if they are in several domains, or in
-    none.
+    Running members restrict it to their domain. Raises UndeterminedDomain if they span several domains, or if
+    one's node lacks the label.
     """
     domains = columns.domains(key)
     pinned: set[str] = set()
@@ -50,7 +50,7 @@ def candidate_domains(columns: NodeColumns, key: str, running: Iterable[RunningM
 
 
 def most_nominated_domain(columns: NodeColumns, key: str, pods: Iterable[Pod], numbers: Sequence[int]) -> int:
-    """The domain in `numbers` to which most of `pods` are nominated, of equal ones the first."""
+    """Return the candidate topology domain to which the most Pods are nominated; the first in a tie."""
     domains = columns.domains(key)
     votes = Counter(
         columns.facts[columns.row[pod.nominated]].labels.get(key)

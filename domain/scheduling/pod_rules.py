@@ -14,18 +14,18 @@ from ganger.domain.state.state import State
 
 
 def inter_pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
-    """Whether one of `pods`, or some Pod on a node or nominated to one, has rules about other Pods."""
+    """Whether one of `pods`, or any bound or nominated Pod, has inter-Pod affinity or spread rules."""
     return state.has_affinity_terms or any(pod.spec.shape.peer is not None for pod in pods)
 
 
 def current_shape(state: State, pod: Pod, *, rules: bool) -> PodShape:
-    """The shape of `pod`. If rules about other Pods apply, it has a `peer`, as these see the Pod now."""
+    """Return a Pod's shape. With `rules`, it includes what affinity and spread rules match on (`peer`)."""
     shape = state.shape_of(pod)
     return replace(shape, peer=state.affinity_peer_of(pod)) if rules else shape
 
 
 def pods_with_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
-    """`pods`, each with the shape that a cycle tries. Equal shapes are one object.
+    """Pair each Pod with its shape, the fields that affect scheduling. Equal shapes share one object.
 
     Namespace and labels are a part of it only if rules about other Pods apply, or a plugin reads them.
     A Pod with volumes or devices has a shape of its own.

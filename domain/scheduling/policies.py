@@ -38,7 +38,7 @@ def policy_of(state: State) -> Policy:
 
 @cache
 def _import_gpu_rules() -> Callable[[State], Policy]:
-    """Imported when it is first needed: most clusters that are asked about have another scheduler."""
+    """Import `GpuRules` lazily, since most inspected clusters run another scheduler and never need it."""
     from ganger.domain.scheduling.gpu.policy import GpuRules
 
     return GpuRules

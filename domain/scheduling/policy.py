@@ -71,7 +71,7 @@ class Rerun(msgspec.Struct, frozen=True):
 
 
 class ClearedGroup(NamedTuple):
-    """A group whose `rerun` has succeeded in `usage`, from which all evictable `units` were removed."""
+    """A group that fits once all possible victims are removed: the input for choosing the actual victims."""
 
     entity: Entity
     pods: Sequence[Pod]
@@ -82,7 +82,7 @@ class ClearedGroup(NamedTuple):
 
 
 class VictimChoice(NamedTuple):
-    """The `victims` of a group, the most important first, and the nominated nodes by Pod."""
+    """The victims to evict for a group, most important first, and the node nominated for each of its Pods."""
 
     victims: Units
     nominations: Mapping[str, str]
@@ -109,7 +109,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     def from_victims(
         cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]
     ) -> "NodeWithVictims":
-        """Build the candidate for `node`, summing its victims' budget violations from `violators`."""
+        """Build a node's preemption candidate, summing its victims' PodDisruptionBudget violations."""
         return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
 
     def sort_key(self) -> tuple[float | str, ...]:
@@ -133,7 +133,7 @@ refused for each reason."""
 
 
 class Policy(Protocol):
-    """The rules for one `state`. No method changes it."""
+    """A scheduling policy: queue order, reservations and victim choice. It never modifies `state`."""
 
     state: State
     evicts_equal_priority: bool
@@ -147,31 +147,31 @@ class Policy(Protocol):
         """The sort key by which entities are tried."""
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        """The attempt to log next; None if there is none at `now`."""
+        """Try the next job that is due, and return the decision to log; None if there is none now."""
 
     def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
         """The earliest time at which there may be a decision without a new event. It can be in the past."""
 
     def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        """`tree`, prepared for an attempt. `members` are the pending Pods of all its PodGroups."""
+        """Build the input of a scheduling attempt from a group tree and all its pending Pods."""
 
     def reservations(self, now: int) -> Sequence[Reservation]:
         """All capacity that is reserved for gangs, apart from nominated nodes."""
 
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-        """The node usage for `entity` and its `own` Pods. Capacity reserved for others counts as used."""
+        """Build the node usage for trying a job's Pods. Capacity reserved for other jobs counts as used."""
 
     def variants_on_preferred_nodes(self, entity: Entity) -> "Sequence[Policy]":
         """Return copies of this policy that limit `entity` to preferred nodes, the strictest first.
 
-        The first with room wins.
+        The scheduler uses the first copy under which the job fits.
         """
 
     def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
         """Return the preemption result, or a pause if `entity` may not evict these victims at `now`."""
 
     def evictable_units(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
-        """The units that `entity` may evict, in any order."""
+        """Return the possible victims of a job, as units of Pods that are evicted together, in any order."""
 
     def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         """Choose the units to evict for a group that fits once all evictable units are removed."""

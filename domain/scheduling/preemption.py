@@ -117,7 +117,7 @@ def _veto_useless_preemption(
 
 
 def choose_victims_by_reprieve(state: State, group: ClearedGroup) -> VictimChoice:
-    """Leave the group on the nodes of its rerun, and take the units that block it there as victims."""
+    """Choose victims as kube-scheduler does: fix the group's nodes, and evict only the Pods in its way."""
     _, pods, units, usage, rerun, _ = group
     placed = [(shape, row) for _, shape, row in rerun.placed]
     if usage.claims is not None:
@@ -159,7 +159,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
 def preemption_candidates_for_pod(
     policy: Policy, entity: Entity, on_node: "UnitsByNode", now: int, order: SparingOrder | None = None
 ) -> PreemptionCandidates:
-    """Try the Pod on each node of `on_node` without that node's units, then reprieve what can stay."""
+    """Return the nodes where preemption makes a Pod fit, with their victims, and why other nodes fail."""
     if not on_node:
         return [], Counter()
     state = policy.state
@@ -244,7 +244,10 @@ def _count_refused_nodes_by_reason(evaluation: Evaluation, looked_at: Mask) -> C
 
 
 def _no_candidate_message(refusals: Counter[str], diagnosis: Diagnosis, looked_at: int) -> str:
-    """Describe why preemption helps on no node, as a FitError. `looked_at` counts the nodes with units."""
+    """Return the "0/N nodes are available" message for a failed preemption.
+
+    `looked_at` is the number of nodes with possible victims.
+    """
     counts = refusals + Counter(
         {
             texts.NO_VICTIMS_ON_NODE: len(diagnosis.resolvable) - looked_at,

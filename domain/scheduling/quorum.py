@@ -15,7 +15,7 @@ class QuorumCheck(enum.Enum):
 
 
 def check_quorum(minimum: int, scheduled: int, remaining: int) -> QuorumCheck:
-    """Check `minimum` when `scheduled` members are placed, and `remaining` are still to be tried."""
+    """Return MET if `scheduled` reaches `minimum`, POSSIBLE if it still can, else IMPOSSIBLE."""
     if remaining + scheduled < minimum:
         return QuorumCheck.IMPOSSIBLE
     return QuorumCheck.POSSIBLE if scheduled < minimum else QuorumCheck.MET

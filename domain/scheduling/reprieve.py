@@ -38,7 +38,7 @@ SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[Disrup
 def remove_victims_from_usage(
     state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool
 ) -> None:
-    """Take the Pods of `units` off their nodes. `rules` is whether rules about other Pods apply."""
+    """Subtract the victims' Pods from the node usage; also from inter-Pod rule counts if `rules` is set."""
     for shape, by_row in _count_by_shape_and_row(state, usage, units, rules=rules):
         usage.forget_all(by_row, shape)
     if usage.claims is not None:
@@ -79,9 +79,9 @@ def _count_by_shape_and_row(
 
 
 class PreemptorNodes:
-    """The free resources on the preemptor's nodes after its `placed` Pods were assumed there.
+    """Tracks the resources and host ports left on the preemptor's nodes while victims are reprieved.
 
-    Only the resources that these Pods request count. They still fit if a node lacks another resource.
+    Only resources that the preemptor requests count: it still fits if a node is short of another resource.
     """
 
     def __init__(self, usage: NodeUsage, placed: ShapesOnRows) -> None:
@@ -140,7 +140,7 @@ class PreemptorNodes:
                     spare[column] += amount
 
     def _requests_if_filter_enabled(self, shape: PodShape) -> list[tuple[int, int]]:
-        """Return the requests of a Pod of `shape` by column; none if no filter checks them."""
+        """Return a Pod's requests as (resource column, amount); empty if the resource filter is disabled."""
         requests = self._asked.get(shape)
         if requests is None:
             usage, requests = self._usage, []
@@ -155,9 +155,9 @@ class PreemptorNodes:
 
 
 class PreemptorPods:
-    """The preemptor's Pods, which are `placed`, as rules about other Pods see them.
+    """Checks that the preemptor's Pods still pass affinity and spread rules while victims are reprieved.
 
-    Between two calls, `usage` has the Pods that were added, but not those of the preemptor.
+    Between calls, `usage` contains the reprieved Pods, but not the preemptor's.
     """
 
     def __init__(self, usage: NodeUsage, placed: ShapesOnRows) -> None:
@@ -200,7 +200,7 @@ class PreemptorPods:
 
 
 class PreemptorClaims:
-    """The preemptor's Pods, which are `placed`, as the plugins about volumes see them.
+    """Checks that the preemptor's Pods still pass the volume plugins while victims are reprieved.
 
     The volumes of another Pod matter only to the preemptor's Pods on the same node, unless a claim is
     ReadWriteOncePod.
@@ -219,7 +219,7 @@ class PreemptorClaims:
                     self._rivals.setdefault(rival, []).append(row)
 
     def pods_affected_by(self, unit: DisruptionUnit) -> list[tuple[str, int]]:
-        """The preemptor's Pods that may not fit beside `unit`, with their rows."""
+        """Return (Pod key, node row) for the preemptor's Pods whose volumes may conflict with a victim's."""
         pods = _pods_with_volumes(self._usage, [unit])
         rows = {each for pod, row in pods for each in (row, *self._rivals.get(pod, ()))}
         return [(pod, row) for row in sorted(rows) for pod in self._on_row.get(row, ())]
@@ -227,7 +227,7 @@ class PreemptorClaims:
     def reprieve_if_preemptor_fits(
         self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]
     ) -> bool:
-        """Add `unit`, if the preemptor's Pods then still fit and `other_checks` agree; whether it was."""
+        """Reprieve a victim and return True if the preemptor's volumes fit and `other_checks` passes."""
         affected, pods = self.pods_affected_by(unit), _pods_with_volumes(self._usage, [unit])
         before = self._count_fitting(affected)  # not always all: Pods of a PodGroup that failed count, too
         for pod, row in pods:
@@ -239,7 +239,7 @@ class PreemptorClaims:
         return False
 
     def _count_fitting(self, pods: Sequence[tuple[str, int]]) -> int:
-        """How many of `pods` fit, each beside those before it. Nothing need be reserved for the last one."""
+        """Count the Pods whose volumes fit on their nodes when added in order. Leaves nothing reserved."""
         fitting = []
         for pod, row in pods[:-1]:
             if self._claims.fits(pod, row):

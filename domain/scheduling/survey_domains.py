@@ -42,9 +42,10 @@ _MAX_UPDATED_SINGLY: Final = 64
 
 
 class PredictedOutcome(NamedTuple):
-    """A group's predicted result: the members `placed` on success, and its last quorum check's numbers.
+    """A group's predicted result in one topology domain.
 
-    `misfit` is whether it was refused because a member did not fit.
+    `placed` counts the Pods placed on success. `scheduled` and `remaining` are the inputs of the last quorum
+    check. `misfit` is whether the group failed because a member did not fit.
     """
 
     succeeded: bool
@@ -97,7 +98,7 @@ class PodCapacity(NodeCache):
 
 
 class DomainSurvey(NamedTuple):
-    """The predicted outcomes of a group of `members` Pods of `shape`: `tallies` has one for each domain."""
+    """The predicted outcome in each topology domain for a group of identical Pods."""
 
     shape: PodShape
     members: int
@@ -110,7 +111,7 @@ class DomainSurvey(NamedTuple):
 
 
 def can_predict_by_counting(branch: GroupToTry) -> bool:
-    """Whether the number of Pods that fit in a domain decides how `branch` comes out there."""
+    """Whether a group's outcome in a topology domain depends only on how many of its Pods fit there."""
     shape = branch.shape_shared_by_all_members()
     if shape is None or shape.peer is not None or shape.host_ports or shape.claimant:
         return False
@@ -131,7 +132,7 @@ def predict_outcome_per_domain(branch: GroupToTry, usage: NodeUsage, key: str) -
 
 
 def predict_outcome(branch: GroupToTry, places: int) -> PredictedOutcome:
-    """Predict the outcome of `branch` where `places` Pods of its shape fit.
+    """Predict whether a group of identical Pods starts, given that `places` such Pods fit.
 
     It takes the same decisions as the cycle does (`gang.try_pod_group`, `group_tree._try_children`), by
     number only.
@@ -178,10 +179,10 @@ def _predict_composite(branch: GroupToTry, places: int) -> PredictedOutcome:
 
 
 class FilledDomains(NamedTuple):
-    """The outcome of a PodGroup in each of D domains.
+    """The outcome of a PodGroup in every topology domain, as arrays indexed by domain.
 
-    `succeeded` and `placed`, the number of members, are of shape (D,); `asked`, of shape (R + 2, D), is what
-    these take together, as in `NodeUsage.used`. Both numbers are valid only where it has `succeeded`.
+    `placed` counts the members that fit. `asked` has a column with their total usage, laid out like
+    `NodeUsage.used`. Both are valid only where `succeeded` is true.
     """
 
     succeeded: NDArray[np.bool_]
@@ -264,9 +265,10 @@ def shortfall_finding(
     text: str,
     misfits: Sequence[UnfitMembers],
 ) -> PlacementFinding:
-    """Explain why `branch` did not fit in the domain `name`. `usage` has its nodes, without the Pods.
+    """Return a finding on why a group did not fit in one topology domain, with any resource that it lacks.
 
-    `scheduled` and `text` are those of its outcome there, `misfits` those of the PodGroup that decided it.
+    `usage` covers the domain's nodes, without the group's Pods. `scheduled` and `text` come from the failed
+    attempt there, and `misfits` from the PodGroup that made it fail.
     """
     finding = PlacementFinding(domain=name, nodes=len(usage), reason=text, scheduled=scheduled)
     if not misfits:
@@ -291,7 +293,7 @@ def shortfall_finding(
 def shortfall_findings(
     branch: GroupToTry, usage: NodeUsage, domain_survey: DomainSurvey, numbers: Sequence[int]
 ) -> tuple[PlacementFinding, ...]:
-    """Return a finding for each of the surveyed domains `numbers`, if `branch` fits in none."""
+    """Return a finding for each candidate topology domain on why the group does not fit there."""
     nodes = domain_survey.domains.sum_by_domain(np.ones(len(usage), dtype=np.int64)).tolist()
     reasons = _top_reason_by_domain(usage, domain_survey, nodes)
     resources = _resources_by_reason(domain_survey.shape)
@@ -328,7 +330,7 @@ def _with_resource_shortage(
 
 
 def _quorum_failure_text(branch: GroupToTry, tally: PredictedOutcome) -> str | None:
-    """The text of a group that was refused by its quorum check alone; else None."""
+    """Return the message for a group with too few Pods or child groups; None if a member did not fit."""
     if tally.misfit:
         return None
     minimum = branch.group.min_count
@@ -363,7 +365,7 @@ def _resources_by_reason(shape: PodShape) -> dict[str, str]:
 
 
 def _top_reason_by_domain(usage: NodeUsage, survey: DomainSurvey, nodes: Sequence[int]) -> list[str]:
-    """The most frequent reason in each domain, once as many Pods as fit are there."""
+    """Return each domain's most frequent filter failure reason, after filling it with the Pods that fit."""
     evaluation = run_filters(
         usage.copy_with_pods(survey.members_fitting_by_node(), survey.shape), survey.shape
     )

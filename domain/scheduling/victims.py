@@ -31,7 +31,7 @@ class UnitKind(enum.IntEnum):
 
 
 class DisruptionUnit(NamedTuple):
-    """Pods on nodes that are evicted together, oldest first. Members have their root's `priority`."""
+    """Bound Pods that preemption evicts together, oldest first. Members have their root group's priority."""
 
     kind: UnitKind
     priority: int
@@ -51,7 +51,7 @@ class DisruptionUnit(NamedTuple):
         return not nodes.isdisjoint(map(_node, self.pods))
 
     def importance_key(self) -> tuple[int, int, int, int, str]:
-        """The sort key, the most important first."""
+        """Return the key that sorts victims from most to least important, starting with priority."""
         return (-self.priority, self.kind, -len(self.pods), self.started_us, self.pods[0].uid)
 
 
@@ -137,7 +137,7 @@ class _GroupRank(NamedTuple):
 
 
 def _root_priority_and_whole_group(state: State, group: str) -> _GroupRank | None:
-    """The rank of the Pods that name the PodGroup `group`; None if the group does not exist.
+    """Return a PodGroup's root priority and its highest group that is evicted whole; None if not found.
 
     If an ancestor is missing, the highest group below the gap counts as the root.
     """

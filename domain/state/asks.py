@@ -23,7 +23,7 @@ def refused_request_of(state: State, entity: Entity, *, is_refused: bool = True)
 
 
 def demand_of(state: State, entity: Entity) -> Demand | None:
-    """The least that `entity` needs for an attempt to bind a Pod; None if it cannot be tried."""
+    """Return the minimum that a waiting job needs to bind any Pod; None if gated or without Pods to try."""
     pods = [pod for pod in state.pending_pods_of(entity) if pod.deletion is None]
     if entity.gate is not None or not pods:
         return None
@@ -40,7 +40,7 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
 
 
 def count_missing_pods(state: State, tree: Tree) -> int:
-    """The fewest Pods with which `tree` would get its minimum."""
+    """Return how many more Pods must be bound, at least, for the group tree to reach its minimum."""
     if tree.group.kind == POD_GROUP:
         return max(tree.group.min_count - len(state.members_of(tree.group.key).bound), 0)
     return sum(sorted(count_missing_pods(state, child) for child in tree.children)[: tree.group.min_count])

@@ -20,5 +20,5 @@ def backoff_us(count: int, pods: int, *, initial: int, longest: int) -> int:
 
 
 def backoff_end_time(timestamp: int, backoff: int) -> int:
-    """The first moment at which the backoff is over: the queue is looked at on whole seconds."""
+    """Return the first whole second after the backoff ends, since the queue is checked once a second."""
     return ((timestamp + backoff) // SECOND + 1) * SECOND

@@ -70,8 +70,8 @@ def parse_budget(key: str, manifest: Mapping[str, Any]) -> DisruptionBudget:
 def compute_budget_status(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> BudgetCounts:
     """Compute the status of `budget` among `pods`, as the disruption controller would.
 
-    Expected are the Pods that have not ended; healthy are those of them that run and are not being
-    deleted. Percentages are rounded up.
+    A matching Pod is expected if it has not ended, and healthy if it is Running and not being deleted.
+    Percentages are rounded up.
     """
     return budget_status_from_expected_pods(
         budget, [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)]
@@ -90,7 +90,7 @@ def budget_status_from_expected_pods(budget: DisruptionBudget, expected: Sequenc
 
 
 def allowed_disruptions(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> int:
-    """Return how many more Pods may be disrupted: as observed, else as computed."""
+    """Return how many more Pods may be disrupted, from the budget's status, or computed if it has none."""
     return compute_budget_status(budget, pods).allowed if budget.observed is None else budget.observed.allowed
 
 

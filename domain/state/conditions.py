@@ -20,7 +20,10 @@ SCHEDULER_ERROR: Final = "SchedulerError"
 
 
 def pod_condition_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str, ...], str, str]]:
-    """Yield groups of Pod keys with the reason and message of their condition. Skipped Pods get none."""
+    """Yield (Pod keys, reason, message) for the PodScheduled conditions that an attempt sets.
+
+    Pods that the attempt skipped get no condition.
+    """
     prefix = "" if findings.outcome == "waitingOnPreemption" else FITTED_PREFIX
     for found in findings.groups:
         yield found.untried, condition_reason_for_status(found.status), found.text
@@ -30,7 +33,7 @@ def pod_condition_messages(findings: GroupAttempted | Advised) -> Iterator[tuple
 
 
 def was_binding_refused(pod: Pod) -> bool:
-    """Whether the condition of `pod` is that of a binding which failed in a real cluster."""
+    """Whether the Pod's PodScheduled condition reports a failed binding in a real cluster."""
     return bool(pod.refusals) and pod.condition is not None and pod.condition.reason == SCHEDULER_ERROR
 
 
@@ -108,7 +111,7 @@ def describe_broken_parent_chain(chain: ParentChain) -> str:
 
 
 def is_incomplete_condition_due(entity: Entity, now: int) -> bool:
-    """Whether the Pods of `entity` have the condition for an incomplete tree at `now`."""
+    """Whether the entity's group tree has been incomplete for so long that its Pods must report it."""
     return entity.incomplete_report_us is not None and now >= entity.incomplete_report_us
 
 
@@ -129,7 +132,7 @@ def incomplete_tree_condition(state: State, entity: Entity, pod: Pod) -> StatusC
 
 
 def with_current_condition(state: State, pod: Pod, now: int) -> Pod:
-    """Return `pod` with the condition that it has at `now`: often `pod` itself."""
+    """Return the Pod, or a copy with the "incomplete group tree" condition if that applies by now."""
     entity = None if pod.group is None else state.entity_of(pod)
     if entity is None or entity.incomplete_report_us is None:
         return pod

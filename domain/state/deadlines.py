@@ -42,14 +42,14 @@ def latest_deadline(state: State, pods: Iterable[Pod], now: int) -> int | None:
 
 
 def deadline_sort_key(state: State, pods: Sequence[Pod]) -> tuple[bool, bool, int]:
-    """Return the sort key for the job of `pods`: first the jobs whose Pods all run, by their deadline."""
+    """Return a key that sorts jobs by deadline, with the jobs that still have pending Pods last."""
     alive = [pod for pod in pods if not pod.terminal]
     end = latest_deadline(state, alive, state.at)
     return any(pod.node is None for pod in alive), end is None, end or 0
 
 
 def max_run_seconds(state: State, pod: Pod) -> int | None:
-    """Return how many seconds `pod` could run if it did not have to wait; None if there is no limit."""
+    """Return the shortest time limit that applies to the Pod, in seconds; None if there is none."""
     return min((limit.seconds for limit in _time_limits_of(state, pod, state.at)), default=None)
 
 

@@ -30,7 +30,10 @@ Head: TypeAlias = tuple[SortKey, str, Demand]
 
 
 class QueuePartition(NamedTuple):
-    """The sort fields that rank the entities of a class before their age. Most namespaces have one."""
+    """The sort fields that divide similar waiting jobs into sub-queues, each ordered by age.
+
+    Most namespaces have only one such sub-queue.
+    """
 
     namespace: str
     is_not_short: bool
@@ -38,7 +41,7 @@ class QueuePartition(NamedTuple):
 
 
 class DemandClass:
-    """Waiting entities whose demands round down to `rounded`, in a non-empty bucket for each demand."""
+    """Waiting jobs with similar resource demands, in one non-empty queue for each exact demand."""
 
     def __init__(self, rounded: Demand) -> None:
         self.rounded = rounded
@@ -65,9 +68,10 @@ class DemandClass:
         takes: Callable[[Demand], bool],
         as_long_as: Callable[[str], bool] | None = None,
     ) -> Iterator[tuple[SortKey, str]]:
-        """Yield the entities of `part` in queue order, if `takes` accepts their demand (asked lazily).
+        """Yield the entities of one partition in queue order, lazily filtered by their demand.
 
-        `as_long_as` gets the names of entities, and must be false for all after the first for which it is.
+        `takes` is that filter. Iteration stops at the first entity name that the predicate `as_long_as`
+        rejects; the predicate must reject all later names too.
         """
         heads, reached = self.heads[part], 0
         begun: list[tuple[tuple[SortKey, str], int, EntityQueue]] = []

@@ -33,9 +33,9 @@ BELOW_TASK_MINIMUM: Final = QueueGate(
 def gate_of_group(
     state: State, root: Group | None, waiting: EntityPendingPods, oldest: Pod
 ) -> QueueGate | None:
-    """Return the first gate that blocks the `waiting` Pods of one entity; None if there is no gate.
+    """Return the first PreEnqueue check that blocks a group's pending Pods; None if all checks pass.
 
-    `root` is the group that the entity is named for, if that exists, and `oldest` the oldest of the Pods.
+    `root` is the top group of their tree, if it exists. `oldest` is the oldest pending Pod.
     """
     # 1. A Pod has scheduling gates.
     if waiting.gated:
@@ -70,7 +70,7 @@ def gate_of_group(
 
 
 def topology_refusal_message(state: State, root: Group) -> str:
-    """Return why a topology that the tree of `root` requires cannot be honoured; empty if it can."""
+    """Return why ganger cannot honour the topology that a group tree requires; empty if it can."""
     if state.observed is None:
         return ""
     leaves = (root,) if root.kind == POD_GROUP else state.forest.leaves(root.key)
@@ -102,7 +102,7 @@ def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
 def _claim_gates(state: State) -> dict[str, QueueGate]:
     """The gates of the Pods that wait for a claim, by the key of the Pod.
 
-    An observed cluster has no such gates: a missing claim may just not have been read, so the cycle decides.
+    An observed cluster has no such gates: a claim may only be unread, so the scheduling attempt checks it.
     """
     return state.claims.gates if state.observed is None else {}
 
@@ -135,9 +135,9 @@ def invalid_minimum_message(pods: Iterable[Pod]) -> str | None:
 
 
 def _invalid_lws_size_message(pod: Pod) -> str | None:
-    """The error for a `pod` of a LeaderWorkerSet whose group is missing; None for any other Pod.
+    """Return an "invalid size annotation" error for a LeaderWorkerSet Pod; None for any other Pod.
 
-    A valid size annotation would imply the group, so the annotation must be at fault.
+    Call it only if the Pod's group is missing: ganger derives the group from any valid size annotation.
     """
     labels = dict(pod.labels)
     name, index = (labels.get(f"{_LEADER_WORKER_SET}/{each}") for each in ("name", "group-index"))

@@ -24,9 +24,9 @@ MAX_TREE_LEVELS = 32
 
 
 class Tree(msgspec.Struct, frozen=True):
-    """A group with all that is below it, in the order in which children are tried.
+    """A group with all its descendant groups, in scheduling order.
 
-    What is more than one level below the deepest that may be tried is left out.
+    The tree is cut off one level below the maximum depth.
     """
 
     group: Group
@@ -48,7 +48,7 @@ class Tree(msgspec.Struct, frozen=True):
         return self.count_toward_minimum(members) >= self.group.min_count
 
     def count_toward_minimum(self, members: Callable[[str], int]) -> int:
-        """Count the `members` of a PodGroup, or the children of a composite that have their minimum."""
+        """Count the Pods of a PodGroup, or the children of a composite that have their minimum."""
         if self.group.kind == POD_GROUP:
             return members(self.group.key)
         return sum(child.has_minimum(members) for child in self.children)
@@ -86,7 +86,7 @@ class ParentChain(msgspec.Struct, frozen=True):
 
 
 class Forest:
-    """The children and the readiness of all groups, derived from what the State has about them."""
+    """An index of all group trees: each group's children, and which groups have met their quorum."""
 
     def __init__(
         self, groups: Mapping[str, Group], composites: Mapping[str, Group], members: Mapping[str, Members]
@@ -122,7 +122,7 @@ class Forest:
     # Looking up
 
     def ancestor_chain(self, kind: str, key: str) -> ParentChain:
-        """The group of `kind` and `key`, which need not exist, and those above it."""
+        """Return a group and its ancestors, noting a missing group, a cycle or too deep a nesting."""
         groups: dict[str, Group] = {}
         above: str | None = key
         while above is not None:
@@ -143,10 +143,10 @@ class Forest:
         return group is None or group.parent is None
 
     def root_entity_name(self, key: str, kind: str = POD_GROUP) -> str:
-        """Return the name of the queue entity for the pending Pods in or below the group `key`.
+        """Return the name under which a group's pending Pods are queued: normally that of its root.
 
-        It is the subject of the root. If a group above is missing, it is the subject of that group, so that
-        all Pods that wait for it are one entity. In a ring, or too deep down, it is the group's own subject.
+        If an ancestor is missing, it is that ancestor's name, so that all Pods that wait for it are queued
+        together. In a parent cycle, or too deep a tree, it is the group's own name.
         """
         if kind == POD_GROUP and self.has_no_parent(key):
             return f"{POD_GROUP}/{key}"
@@ -214,20 +214,20 @@ class Forest:
             member = self._composites.get(member.parent_key)
 
     def refresh_readiness(self, key: str) -> None:
-        """Bring the readiness up to date after a change of the Pods that name the PodGroup `key`."""
+        """Recompute which groups have met their quorum, after the Pods of a PodGroup have changed."""
         group = self._groups.get(key)
         if group is not None and group.parent is not None:
             self._propagate_readiness(group)
 
     def _parent_cycle_of(self, group: Group) -> tuple[Group, ...]:
-        """Return the composites of the ring that `group` is in; empty if it is in no ring."""
+        """Return the composite groups that form a parent cycle with this group; empty if none do."""
         if group.kind == POD_GROUP or group.key not in self._below:
             return ()
         groups = self.ancestor_chain(COMPOSITE, group.key).groups
         return groups if groups[-1].parent_key == group.key else ()
 
     def _propagate_readiness(self, group: Group | None) -> None:
-        """Bring the readiness of `group` up to date, and that of its parents as long as it changes."""
+        """Recompute whether the group has met its quorum, and pass any change up to its ancestors."""
         while group is not None:
             ready = group.subject not in self._in_ring and self.has_quorum(group)
             if ready == (group.subject in self._ready):
@@ -239,7 +239,7 @@ class Forest:
             group = self._add_to_ready_count(group, 1 if ready else -1)
 
     def _add_to_ready_count(self, group: Group, step: int) -> Group | None:
-        """Add `step` to the ready children of the parent of `group`; return the parent if it exists."""
+        """Adjust the count of ready children of the group's parent; return the parent if it exists."""
         above = group.parent_key
         if above is None:
             return None

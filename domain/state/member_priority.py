@@ -19,6 +19,6 @@ def with_member_priority(state: State, group: Group) -> Group:
 
 
 def new_member_sets_priority(state: State, key: str) -> bool:
-    """Whether the Pod that was just added to the PodGroup `key` gives it its priority."""
+    """Whether an alpha PodGroup has just got its first Pod, whose priority it may inherit."""
     group = state.groups.get(key)
     return group is not None and group.alpha is not None and state.members_of(key).created_count == 1

@@ -61,10 +61,10 @@ def scheduled_condition(at: int) -> StatusCondition:
 class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
     """The parts of a Pod's spec and labels that the scheduler reads. Pods of one template share it.
 
-    `peer` is what affinity rules of other Pods see of it; the shape has it only if the Pod has such rules
-    itself. `gates` are the names of its scheduling gates, `grace` its terminationGracePeriodSeconds.
-    `entries` are its `resourceClaims`, `extended` the requests of its containers for extended resources. It
-    `ends` by itself if it is not restarted for ever, and is no static Pod.
+    `peer` is the Pod as other Pods' affinity rules see it; `shape` includes it only if the Pod has such
+    rules. `gates` are the names of its scheduling gates, `grace` its terminationGracePeriodSeconds. `entries`
+    are its `resourceClaims`, `extended` the requests of its containers for extended resources.
+    `ends` is true if the Pod finishes by itself: it is neither always restarted nor a static Pod.
     """
 
     shape: PodShape
@@ -83,7 +83,7 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
 
 
 class PodStage(enum.IntEnum):
-    """The states of a Pod for scheduling. Source: kube-scheduler 1.37, which members count."""
+    """A Pod's scheduling state, which decides whether it counts for its gang (kube-scheduler 1.37)."""
 
     PENDING = 0
     """Without a node, and ours to schedule."""
@@ -96,10 +96,10 @@ class PodStage(enum.IntEnum):
 
 
 class TopologyDomainRequest(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A Pod's request for one domain of the node label `key`, for its whole gang.
+    """A Pod's request to place its whole gang in one topology domain of the node label `key`.
 
-    A preference can name its `topology`, an object of KAI, and then `key` can be an alias. A requirement can
-    come with a preference for a `narrower` level.
+    A preference can name a KAI Topology object in `topology`; `key` may then be an alias defined there. A
+    required domain can add a preferred smaller one in `narrower`.
     """
 
     key: str
@@ -113,7 +113,7 @@ class TopologyDomainRequest(msgspec.Struct, frozen=True, gc=False, array_like=Tr
 
 
 class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
-    """The fields that few Pods have: all others share one empty record. Pod says what they mean."""
+    """Rarely set Pod fields, stored apart to save memory. They are documented on the class `Pod`."""
 
     nominated: str | None = None
     deletion: Deletion | None = None
@@ -138,7 +138,7 @@ _ONLY_FINALIZERS = RarePodFields(held_back=True)
 
 @lru_cache(maxsize=1024)
 def _rare_fields_with_wait(exceptions: RarePodFields, wait: Wait | None) -> RarePodFields:
-    """Return `exceptions` with `wait`, as a record that a gang shares, and all Pods once they are bound."""
+    """Return the rare Pod fields with `wait` replaced, cached so that equal Pods share one record."""
     made = replace(exceptions, wait=wait)
     return next((each for each in (_NO_RARE_FIELDS, _ONLY_FINALIZERS) if each == made), made)
 
@@ -147,7 +147,7 @@ _T = TypeVar("_T")
 
 
 class _RareFieldProperty(property, Generic[_T]):
-    """A field of a Pod's `exceptions`, as a field of the Pod. Reading it runs no Python code."""
+    """A property that exposes a field of RarePodFields on the Pod. Reading it runs no Python code."""
 
     def __init__(self, name: str) -> None:
         read = attrgetter(f"exceptions.{name}")
@@ -185,7 +185,7 @@ class _Namespaced:
 
 
 class Pod(_Namespaced, msgspec.Struct, gc=False):
-    """A Pod. `queued_us` is when it was last added to the queue; `attempts` counts those that failed."""
+    """A Pod. `queued_us` is when it was last queued; `attempts` counts its failed scheduling attempts."""
 
     key: str
     kept_uid: PackedUid
@@ -216,7 +216,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def bound_to(self) -> str | None:
-        """The Pod's `spec.nodeName`: `node`, unless it is only assumed there."""
+        """The Pod's `spec.nodeName`; None while the Pod is pending or only assumed on a node."""
         return self.node if self.assumed is None else None
 
     @property
@@ -246,7 +246,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def wait(self) -> Wait | None:
-        """The wait that a real cluster reports. It ends with a node, also if that binding then fails."""
+        """Since when a real cluster shows the Pod as waiting. Cleared for good once it gets a node."""
         return self.exceptions.wait
 
     @wait.setter
@@ -267,7 +267,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
 
 def starting_or_ending_pod_keys(pods: Iterable[Pod]) -> list[str]:
-    """The keys of the `pods` that have a node but do not run yet, are being deleted, or have a run time."""
+    """Return the keys of the Pods that are starting on a node, terminating, or have a simulated run time."""
     return [
         pod.key
         for pod in pods
@@ -284,14 +284,14 @@ class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class AlphaOrigin(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The alpha `version` in which a PodGroup was written, and whether it has a priority of its own."""
+    """The alpha API version in which a PodGroup was written, and whether it sets its own priority."""
 
     version: str
     has_priority: bool
 
 
 class Followers(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """`count` members that an operator makes only once the Pod named `leader` has its node.
+    """The gang members that an operator creates only after their leader Pod has a node.
 
     They must be in the leader's domain of `topology_key`. Without a `spec`, they have the leader's spec.
     """
@@ -303,10 +303,11 @@ class Followers(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A missing member that the PodGroup `group` expects: the successor of `pod`, which was on `node`.
+    """A Pod that a gang or service expects but lacks: a lost Pod's replacement, or a leader's follower.
 
-    Without a node, it is a follower of `pod`. `since_us` is None while `pod` is still being deleted.
-    `controller` is the subject of the Job or service that makes the successor; a service needs no `group`.
+    `pod` is the lost Pod and `node` its node; for a follower, `pod` is the leader and `node` is None.
+    `since_us` is None while the lost Pod is still terminating. `controller` names the Job or service that
+    creates the replacement. A service needs no `group`.
     """
 
     group: str
@@ -326,8 +327,8 @@ class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The members that a gang lacks, once it has had Pods on nodes.
 
     `succeeded` counts, for each PodGroup, the members that have succeeded and that no Pod has replaced yet.
-    Since `short_us`, these members and the members on nodes together have been fewer than its minimum.
-    `before_binding` is what was `expected` before members were assumed. It returns if all bindings fail.
+    `short_us` is since when succeeded and placed members together have been fewer than the gang's minimum.
+    `before_binding` saves `expected` while members are only assumed, to restore it if all bindings fail.
     """
 
     expected: tuple[Vacancy, ...] = ()
@@ -337,10 +338,10 @@ class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Group(_Namespaced, msgspec.Struct, gc=False):
-    """A PodGroup or a CompositePodGroup, which is `kind`.
+    """A PodGroup or a CompositePodGroup; `kind` says which.
 
-    `min_count` counts the Pods of the former and the groups right below the latter (minGroupCount);
-    it is 1 for the basic policy (KEP-4671, KEP-6012). `parent` is the name of the composite above.
+    `min_count` is a PodGroup's minCount or a composite's minGroupCount; it is 1 for the basic policy
+    (KEP-4671, KEP-6012). `parent` is the name of the parent composite.
     """
 
     key: str
@@ -403,10 +404,10 @@ NO_PODS: Final[Keys] = MappingProxyType({})
 
 
 class EntityPendingPods(msgspec.Struct, gc=False):
-    """The `pending` Pods of one entity, oldest first.
+    """The keys of one queue entity's pending Pods, oldest first.
 
-    Of these, `gated` have scheduling gates; `terminating` is the number of those that are being deleted.
-    `gpus` is what all of them request.
+    `gated` lists the Pods with scheduling gates, `terminating` counts the Pods being deleted, and `gpus` is
+    the total GPU request.
     """
 
     pending: Keys = NO_PODS
@@ -494,7 +495,7 @@ class NodeAbsence(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class StoredObject(msgspec.Struct, gc=False, array_like=True):
-    """An object that is no Pod, group or node."""
+    """A stored Kubernetes object other than a Pod, a group or a Node."""
 
     key: str
     uid: str

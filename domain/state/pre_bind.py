@@ -38,7 +38,7 @@ def find_binding_blocker(state: State, pod: Pod) -> BindingBlocker | None:
 
 
 def assumed_pods(state: State) -> list[Pod]:
-    """The Pods that wait to be bound, oldest first. One that is being deleted will not be."""
+    """Return the Pods that wait to be bound, oldest first, without those that are being deleted."""
     pods = (state.pods[key] for key in state.assumed)
     return sorted((pod for pod in pods if pod.deletion is None), key=lambda pod: pod.arrival)
 
@@ -55,7 +55,7 @@ def next_bind_deadline(state: State) -> int | None:
 def binding_outcome_events(
     state: State, now: int
 ) -> Iterator[BindingCompleted | BindingFailed | DevicesDeallocated]:
-    """The events for all assumed Pods whose waiting is over at `now`."""
+    """Yield events that complete or fail the bindings of assumed Pods, and free the failed Pods' devices."""
     failed = set()
     for pod in assumed_pods(state):
         node, blocker = str(pod.node), find_binding_blocker(state, pod)
@@ -69,7 +69,7 @@ def binding_outcome_events(
 
 
 def _deallocation_events(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
-    """Free the claims that only the Pods with these uids use: a pending Pod retains no device."""
+    """Yield an event that frees each ResourceClaim reserved only for Pods whose binding has failed."""
     for key, claim in sorted(state.devices.claims.items()):
         consumers = {consumer.uid for consumer in claim.reserved_for}
         if claim.allocation is not None and consumers and consumers <= failed:

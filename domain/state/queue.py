@@ -71,7 +71,7 @@ class ChangeKind(enum.IntEnum):
     """
 
     OWN = 0
-    """A change of its own Pods and groups."""
+    """A change of the entity's own Pods or groups."""
     FREED = 1
     """Some node has more free capacity: the node was added or changed, or a Pod left it."""
     MOVE = 2
@@ -85,11 +85,11 @@ class ChangeKind(enum.IntEnum):
 
 
 class RefusedRequest(NamedTuple):
-    """The request of a refused entity: nodes for `pods` Pods, which have the distinct `shapes`.
+    """The Pod count and the distinct Pod shapes that an entity requested in a failed attempt.
 
-    `keys` are the node labels of the topology constraints below its root. The groups there choose their
-    topology domains one after the other, by the total usage of each domain. So any Pod in a domain can change
-    the result. Only the policy `gpu` and `simulate_repeated_refusal` store the `demand`.
+    `keys` are the topology labels of its child groups. These groups choose their domains by total usage, so
+    any Pod in a domain can change the result. Only the policy `gpu` and `simulate_repeated_refusal` set
+    `demand`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -179,7 +179,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         return self.verdict in (LastOutcome.REJECTED, LastOutcome.WAITING)
 
     def sort_key(self) -> SortKey:
-        """The sort key in the active lane."""
+        """Return the key that orders the entities in the active queue."""
         _, namespace, name = self.name.split("/", 2)
         rank = -self.priority, not self.is_short, -1 if self.is_first_in_namespace else self.gpus
         return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
@@ -289,25 +289,25 @@ class Queue:
         return Lane.ACTIVE if awake else Lane.UNSCHEDULABLE
 
     def is_woken(self, entity: Entity) -> bool:
-        """Whether a change since its last attempt could help `entity`.
+        """Whether something has changed since the entity's last attempt that could make it schedulable.
 
-        If retries go by the clock, only a refused single Pod needs such a change.
+        With timer-based retries (`by_clock`), this is always true, except for a refused single Pod.
         """
         if self.by_clock and not (entity.is_pod and entity.rejected):
             return True
         return self.last_wake_position(entity) > entity.snapshot
 
     def last_wake_position(self, entity: Entity) -> int:
-        """The position of the last change that could help `entity`."""
+        """Return the log position of the last change that could make the entity schedulable."""
         return max(entity.changed, entity.woken)
 
     def last_refused_request(self, entity: Entity) -> RefusedRequest:
         return self._asks[entity.name]
 
     def put(self, entity: Entity, asks: RefusedRequest | None = None) -> None:
-        """Put `entity` into the index that fits its fields. Call this whenever a field has changed.
+        """Add an entity to the queue, or index it again. Call this whenever one of its fields changes.
 
-        `asks` is what it asked for in an attempt that has just ended.
+        After a scheduling attempt, pass the attempt's request as `asks`.
         """
         # 1. Take it out of its old index. The new version outdates its entries in the heaps.
         name = entity.name
@@ -380,11 +380,11 @@ class Queue:
             lines.discard(name)
 
     def record_change(self, kind: ChangeKind, position: int) -> None:
-        """Record a change of `kind` at `position`, without waking anything."""
+        """Record the log position of a cluster change of this kind, without waking any entity."""
         self.last_changes[kind] = position
 
     def last_change_position(self, kind: ChangeKind) -> int:
-        """The position of the last change of `kind` or of a rarer kind; 0 if there was none."""
+        """Return the log position of the last change of this ChangeKind or a lower one; 0 if none."""
         return max(self.last_changes[1 : kind + 1], default=0)
 
     def record_and_wake(self, kind: ChangeKind, position: int) -> None:
@@ -406,8 +406,7 @@ class Queue:
         ]
 
     def wake(self, wake_condition: WakeCondition, position: int, *, beyond: int = -1) -> None:
-        """Wake the entities with `wake_condition` and more than `beyond` Pods: the event at `position` could
-        help them."""
+        """Schedule a retry for the entities that wait on this condition and have over `beyond` Pods."""
         by_size = self._waiting_for_change[wake_condition.change_kind][wake_condition]
         for pods in [pods for pods in by_size if pods > beyond]:
             for name in by_size.pop(pods):
@@ -419,7 +418,7 @@ class Queue:
             del self._waiting_for_change[wake_condition.change_kind][wake_condition]
 
     def wake_entity(self, name: str, position: int) -> None:
-        """Wake one entity, if it waits for a change of other objects."""
+        """Schedule a retry for one refused entity, if it is waiting for a change in the cluster."""
         if self._remove_from_waiting(name):
             entity = self.entities[name]
             entity.woken = position
@@ -444,7 +443,7 @@ class Queue:
         self._push_to_heap(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
 
     def _push_to_heap(self, heap: list[Entry], entry: Entry) -> None:
-        """Add `entry` to `heap`, after dropping the outdated entries if they are the larger part."""
+        """Push an entry onto a heap, after purging its stale entries if they are the majority."""
         if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
             heap[:] = filter(self._is_entry_current, heap)
             heapq.heapify(heap)
@@ -474,9 +473,7 @@ class Queue:
 
     @property
     def has_several_due(self) -> bool:
-        """Whether more than one entity may be due at the time that `next_entity_to_try` was last asked
-        about.
-        """
+        """Whether several entities may be ready to try, as of the last `next_entity_to_try` call."""
         self._move_untried_to_ready()
         return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
 
@@ -486,7 +483,7 @@ class Queue:
         self._untried.clear()
 
     def _peek_current(self, heap: list[Entry]) -> Entry | None:
-        """The first current entry, after dropping the outdated entries before it."""
+        """Pop stale entries off the heap, and return its first valid entry without removing it."""
         while heap:
             entry = heap[0]
             if self._is_entry_current(entry):
@@ -518,7 +515,7 @@ class Queue:
         return None if entry is None else entry[0]
 
     def next_incomplete_report_time(self, now: int) -> int | None:
-        """The earliest time after `now` at which a condition says that a tree is incomplete."""
+        """Return when Pods next get the "incomplete group tree" condition; None if none will."""
         while (entry := self._peek_current(self._incomplete)) is not None and entry[0] <= now:
             heapq.heappop(self._incomplete)
         return None if entry is None else entry[0]
@@ -526,7 +523,7 @@ class Queue:
     def entities_by_lane(
         self, now: int, order: Callable[[Entity], tuple[Any, ...]] = Entity.sort_key
     ) -> Iterator[tuple[Lane, Entity]]:
-        """Every entity with its lane, sorted by lane, then by the `order` in which they are tried."""
+        """Yield (queue state, entity) for all entities, sorted by state and then by scheduling order."""
         lanes = {name: self.lane_of(entity, now) for name, entity in self.entities.items()}
         rank = {lane: number for number, lane in enumerate(Lane)}
 

@@ -49,10 +49,10 @@ _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAI
 def change_kind_to_wake_on(
     state: State, entity: Entity, pods: Sequence[Pod], asks: RefusedRequest
 ) -> ChangeKind:
-    """The kind of change that could help `pods`, which were refused as `entity`.
+    """Return the kind of cluster change after which a refused entity should be retried.
 
-    The cheapest answer is FREED, since most events free nothing. It is right if the Pods are alike for every
-    filter: then the same number of Pods fits, whichever nodes the first Pods take.
+    FREED causes the fewest retries, since most events free nothing. It suffices if all filters treat the Pods
+    alike: then the same number of Pods fits, whichever nodes the first Pods take.
     """
     if state.has_claims(pods):
         return ChangeKind.CLAIM
@@ -79,7 +79,7 @@ def has_topology_constraint(state: State, entity: Entity) -> bool:
 
 
 def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
-    """Wake the entities that could gain because a Pod has left `node`, or has lost its nomination there."""
+    """Retry the refused entities that may fit now that a Pod has left a node or lost its nomination."""
     queue = state.queue
     if spec.peer.terms is not None:  # its anti-affinity may have barred Pods from other nodes, too
         queue.record_and_wake(ChangeKind.FREED, position)
@@ -102,10 +102,10 @@ def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position:
         for shape in wake_condition.shapes:
             if _is_node_eligible(state, facts, shape):
                 ports = ports_conflict(spec.shape.host_ports, shape.host_ports)
-                beyond = _lower_wake_threshold(beyond, 0 if ports else _count_fitting_pods(shape, before))
+                beyond = _min_wake_threshold(beyond, 0 if ports else _count_fitting_pods(shape, before))
         # 3. Some entities also depend on scores, or on rules about the Pod that has left.
         if wake_condition.change_kind is not ChangeKind.FREED:
-            beyond = _lower_wake_threshold(
+            beyond = _min_wake_threshold(
                 beyond, _wake_threshold_for_pod(state, wake_condition, facts, spec.peer)
             )
         if beyond is not None:
@@ -113,7 +113,7 @@ def wake_on_pod_removed(state: State, node: str, spec: SchedulingSpec, position:
 
 
 def wake_on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
-    """Wake the entities that could gain because a Pod is on `node` now, or is nominated to it."""
+    """Retry the refused entities that may fit now that a Pod is placed on, or nominated to, a node."""
     queue = state.queue
     if spec.peer.terms is not None:
         queue.record_and_wake(ChangeKind.MOVE, position)
@@ -132,7 +132,7 @@ def wake_on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: 
 def wake_on_pod_changed(
     state: State, node: str, before: SchedulingSpec, after: SchedulingSpec, position: int
 ) -> None:
-    """Wake the entities that could gain because the spec of a Pod on `node` has changed."""
+    """Retry the refused entities that may fit now that the spec of a Pod on a node has changed."""
     if before.priority != after.priority or before.peer.terms != after.peer.terms:
         state.queue.record_and_wake(ChangeKind.FREED, position)
     elif _requests_and_ports_of(before.shape) != _requests_and_ports_of(after.shape):
@@ -156,11 +156,11 @@ def wake_nominated_to(state: State, node: str, position: int) -> None:
 
 
 def wake_preemptors_of_unit(state: State, pod: Pod, position: int) -> None:
-    """Wake the groups nominated to a node where the disruption unit of the newly placed `pod` has Pods.
+    """Retry the preempting groups whose victim gang may have gained this newly placed Pod.
 
-    A unit in disruption mode `all` is evicted as a whole. If a user deleted the Pod that a group waits for,
-    kube-scheduler sees no ongoing preemption. So it tries the group again by the clock, and evicts the Pods
-    that the unit has gained meanwhile. It retries a single Pod only after an event that could help.
+    A gang in disruption mode `all` is evicted as a whole, so all groups nominated to its nodes are retried.
+    This mirrors kube-scheduler: if a user deleted the victim, it sees no ongoing preemption, retries the
+    group on a timer, and evicts the gang's new Pods. It retries a single Pod only after a helpful event.
     """
     if pod.group is None or not state.nominated:
         return
@@ -181,7 +181,7 @@ def _wake_for_inter_pod_rules(state: State, peers: tuple[Peer, ...], position: i
     for wake_condition in queue.wake_conditions(ChangeKind.RULE):
         beyond = None
         for peer in peers:
-            beyond = _lower_wake_threshold(beyond, _wake_threshold_for_rules(state, wake_condition, peer))
+            beyond = _min_wake_threshold(beyond, _wake_threshold_for_rules(state, wake_condition, peer))
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
@@ -190,11 +190,11 @@ def _wake_for_inter_pod_rules(state: State, peers: tuple[Peer, ...], position: i
 
 
 def wake_on_claim_change(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
-    """Wake entities after a change of a volume or device object. The reducer wakes the Pods that name it.
+    """Retry the refused entities that a change of a volume or device object could help.
 
-    A claim can help a single Pod that does not name it only if the claim `was_in_use`: it may have released a
-    volume or devices. A claim that takes them can still help a group, whose first members may then go to
-    other nodes.
+    The reducer itself retries the Pods that name the object. Other single Pods gain from a claim only if it
+    may have released a volume or devices (`was_in_use`). A group can also gain when a claim takes them, since
+    its first members may then go to other nodes.
     """
     queue = state.queue
     if kind == DEVICE_CLASS.name:  # it may serve an extended resource of Pods without claims
@@ -210,7 +210,7 @@ def wake_on_claim_change(state: State, kind: str, position: int, *, was_in_use: 
 
 
 def claim_allocation(state: State, kind: str, key: str) -> object:
-    """Return what the claim `key` takes from other Pods, to compare across a change; None if nothing."""
+    """Return the devices or volume claim in use under this key, to detect a change; None if unused."""
     if kind == RESOURCE_CLAIM.name and key in state.devices.claims:
         return state.devices.claims[key].allocation
     if kind == PERSISTENT_VOLUME_CLAIM.name and (key in state.claims.cluster.users or state.nominated):
@@ -228,7 +228,7 @@ def wake_on_node_added(state: State, node: str, position: int) -> None:
 
 
 def wake_on_node_changed(state: State, before: NodeFacts, position: int) -> None:
-    """Wake the entities that an update of a node could help. Its facts were `before`, and may be equal."""
+    """Retry the refused entities that a node update could help. `before` is the node's old state."""
     after = state.nodes.facts(before.name)
     if after == before:
         return
@@ -264,7 +264,9 @@ def _wake_for_node(state: State, before: NodeFacts | None, after: NodeFacts, pos
         elif wake_condition.change_kind is ChangeKind.MOVE:
             # The score of an image depends on how many of all nodes have it.
             changes_images = before is None or before.images != after.images
-            helps = changes_images or bool(shapes) or _is_eligible_for_any(state, before, wake_condition)
+            helps = (
+                changes_images or bool(shapes) or _is_eligible_for_any_shape(state, before, wake_condition)
+            )
         else:
             helps = True
         if helps:
@@ -272,7 +274,7 @@ def _wake_for_node(state: State, before: NodeFacts | None, after: NodeFacts, pos
 
 
 def _is_node_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
-    """Whether a Pod of `shape` could be on `node` if the node were empty, by one of the profiles."""
+    """Whether a Pod of this shape would fit on the node if it were empty, under any scheduler profile."""
     return _eligibility_check()(node, shape, state.config.all_disabled_filters)
 
 
@@ -283,12 +285,12 @@ def _eligibility_check() -> Callable[[NodeFacts, PodShape, Container[str]], bool
     return fits_if_empty
 
 
-def _is_eligible_for_any(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
+def _is_eligible_for_any_shape(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
     return node is not None and any(_is_node_eligible(state, node, shape) for shape in wake_condition.shapes)
 
 
 def _has_node_improved(state: State, shape: PodShape, before: NodeFacts | None, after: NodeFacts) -> bool:
-    """Whether a node that is eligible for `shape` is newly so, or has more of a resource that it requests."""
+    """Whether a node has just become eligible for a Pod shape, or has more of a resource it requests."""
     if before is None or not _is_node_eligible(state, before, shape):
         return True
     return any(
@@ -317,7 +319,7 @@ def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int
 
 
 def _count_fitting_pods(shape: PodShape, free: Mapping[str, int]) -> int:
-    """Count the Pods of `shape` that fit into `free`. Resources that it does not name set no limit."""
+    """Count the Pods of this shape that fit into the free resources. Unlisted resources set no limit."""
     return count_pods_that_fit(
         (free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free
     )
@@ -338,9 +340,10 @@ def _requests_and_ports_of(shape: PodShape) -> PodShape:
 def _wake_threshold_for_pod(
     state: State, wake_condition: WakeCondition, facts: NodeFacts, peer: Peer
 ) -> int | None:
-    """Return above how many Pods an entity is woken when `peer` comes or goes; None wakes no entity.
+    """Return the size above which refused entities are retried when another Pod comes or goes.
 
-    Such a change alters scores. They do not decide whether a single Pod fits, so the hint is often 1.
+    The size is a Pod count; None means no retry. It is often 1, since such a change alters node scores, which
+    affect only groups.
     """
     if wake_condition.change_kind is ChangeKind.ANY:
         return 0
@@ -350,7 +353,7 @@ def _wake_threshold_for_pod(
             return beyond
     if any(key in facts.labels for key in wake_condition.keys):
         return 0  # groups below the root choose a topology domain by its total usage
-    if wake_condition.change_kind < ChangeKind.CLAIM and not _is_eligible_for_any(
+    if wake_condition.change_kind < ChangeKind.CLAIM and not _is_eligible_for_any_shape(
         state, facts, wake_condition
     ):
         return None
@@ -359,9 +362,9 @@ def _wake_threshold_for_pod(
 
 
 def _wake_threshold_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
-    """Return above how many Pods an entity with rules about `peer` is woken; None if no rule matches.
+    """Return the size above which entities are retried if their affinity or spread rules match a Pod.
 
-    Preferences do not matter to a single Pod.
+    0 for a required rule; 1 for a preference, which affects only groups; None if no rule matches.
     """
     beyond = None
     for shape in wake_condition.shapes:
@@ -373,7 +376,7 @@ def _wake_threshold_for_rules(state: State, wake_condition: WakeCondition, peer:
 
 
 def _hard_rule_matches(state: State, shape: PodShape, peer: Peer) -> bool:
-    """Whether a rule that `shape` must follow is about Pods like `peer`."""
+    """Whether a required affinity, anti-affinity or spread rule of the shape selects the other Pod."""
     own = shape.peer
     if own is None:
         return False
@@ -395,7 +398,7 @@ def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
 
 
 def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
-    """Whether spread constraints of `shape` count Pods like `peer`, at least until their deletion begins."""
+    """Whether a topology spread constraint of the shape selects the other Pod, even if terminating."""
     assert shape.peer is not None
     stays = replace(peer, leaving=False)
     return any(
@@ -405,7 +408,7 @@ def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     )
 
 
-def _lower_wake_threshold(one: int | None, other: int | None) -> int | None:
+def _min_wake_threshold(one: int | None, other: int | None) -> int | None:
     """Return the threshold that wakes more entities: the smaller number. None wakes no entity."""
     if one is None or other is None:
         return other if one is None else one

@@ -16,7 +16,7 @@ MAX_OBJECT_BYTES: Final = 256 << 10
 class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """An object as the log stores it, in JSON. Copies of a State share it.
 
-    `arrival` is the position of the event that first had it, and `revision` that of the last one.
+    `arrival` and `revision` are the log positions of the first and the last event about the object.
     """
 
     key: str
@@ -37,7 +37,7 @@ ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
 
 
 def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> ReadObject | None:
-    """Add or replace an object, and return what it replaces. With another uid it is a new one."""
+    """Store an observed object, and return its previous version. A new uid counts as a new object."""
     of_kind = objects.setdefault(seen.kind, {})
     previous = of_kind.get(seen.key)
     arrival = previous.arrival if previous is not None and previous.uid == seen.uid else position

@@ -67,7 +67,7 @@ from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.read_objects import drop_object, put_object
 from ganger.domain.state.requeueing import (
     entity_backoff_end,
-    is_running,
+    is_active_on_node,
     node_used_by,
     record_attempt,
     retry_nominated_to,
@@ -103,7 +103,7 @@ def apply(state: State, event: ev.Event) -> State:
 
 
 def fold(state: State, events: Iterable[ev.Event]) -> State:
-    """Apply `events` to `state` in place, and return it. Raise CorruptLog, with the position."""
+    """Apply events to the State in place, and return it. Raise CorruptLog for an impossible event."""
     for event in events:
         if event.position != state.position + 1:
             raise CorruptLog(f"follows position {state.position}", position=event.position)
@@ -189,7 +189,7 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
     if (node := node_used_by(state, pod)) is not None:
         hints.wake_on_pod_placed(state, node, pod.spec, position)
         retry_nominated_to(state, node, position, by=pod)
-    if is_running(pod):
+    if is_active_on_node(pod):
         hints.wake_preemptors_of_unit(state, pod, position)
     if pod.node is None or pod.group is not None:
         update_entity_of_pod(state, pod, position, at)
@@ -257,11 +257,11 @@ def _set_pod_status(pod: Pod, status: ObservedStatus, at: int) -> None:
 
 
 def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int, at: int) -> None:
-    """Put `pod` into another group: gangs of other systems can be known later than their Pods."""
+    """Move a Pod to another group, since another gang system's group may be seen after its Pods."""
     state.remove_pod(pod)
     before, pod.group = pod.group, state.intern_group_key(group)
     state.add_pod(pod)
-    if state.queue.by_demand and is_running(pod):
+    if state.queue.by_demand and is_active_on_node(pod):
         state.queue.record_change(ChangeKind.FREED, position)  # as a victim it has the priority of its group
     if before is None:
         state.queue.drop(pod.subject)
@@ -274,7 +274,7 @@ def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int,
 def _replace_pod_fields(
     state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int
 ) -> ObservedStatus:
-    """Set the fields of a Pod from its whole new manifest, but for the status, which is returned."""
+    """Update a Pod from its new manifest, except for the status, which is returned to the caller."""
     assert updated.object is not UNSET
     manifest = read_pod(updated.object)
     if manifest.metadata.uid != pod.uid:
@@ -298,19 +298,19 @@ def _replace_pod_fields(
 
 
 def _is_known_deletion(metadata: Metadata, deletion: ev.Deletion | None) -> bool:
-    """Whether the deletion in `metadata` is `deletion`, as ganger itself shows it to users."""
+    """Whether the manifest's deletionTimestamp and grace period match the deletion already recorded."""
     if deletion is None or metadata.deletion_grace_period_seconds != deletion.grace:
         return False
     return metadata.deletion_timestamp == rfc3339(deletion.at + deletion.grace * SECOND)
 
 
 def _is_status_only_update(updated: ev.PodUpdated, pod: Pod) -> bool:
-    """Whether `updated` has nothing but a new status of `pod`, which is running."""
-    return updated.object is UNSET and updated.deletion is None and is_running(pod)
+    """Whether the event changes only the status of a Pod that is on a node and has not ended."""
+    return updated.object is UNSET and updated.deletion is None and is_active_on_node(pod)
 
 
 def _apply_pod_status_report(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
-    """Set the status of a Pod on a node, which is the most frequent change. Only its end changes more."""
+    """Fast path for a status update of a placed Pod: set phase and start; free its node if it ended."""
     if status.start_time is not None:
         pod.started_us = parse_time_or(status.start_time, at)
         state.gpu.mark_node_changed(str(pod.node))
@@ -439,7 +439,7 @@ def _set_observed_condition(state: State, pod: Pod, kind: str, condition: Status
 def _record_external_refusal(
     state: State, entity: Entity, verdict: ev.VerdictObserved, position: int
 ) -> None:
-    """Record another scheduler's refusal of `entity` as an attempt on the State at `position`."""
+    """Record another scheduler's "unschedulable" verdict as a failed attempt of the queued entity."""
     asks = refused_request_of(state, entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
@@ -529,9 +529,9 @@ def _apply_binding_failed(state: State, failed: ev.BindingFailed, position: int,
 
 
 def _end_backoffs_since(state: State, since: int, at: int) -> None:
-    """End the backoff of the entities that were refused from `since` on, while a failed binding used a node.
+    """End the backoff of the entities refused since a Pod was assumed whose binding has now failed.
 
-    Otherwise their backoff could always end just after a gang that can never be bound took the node again.
+    Otherwise a gang that can never be bound could always retake the node just before their backoff ends.
     """
     for entity in list(state.queue.entities.values()):
         if entity.rejected and entity.timestamp >= since and entity.due_us > at:
@@ -592,7 +592,7 @@ def _apply_node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at
 
 
 def _update_absent_nodes(state: State, node: str | None, position: int, at: int) -> None:
-    """Update `State.absent` after a change of `node` or of the Pods on it."""
+    """Track whether Pods are still assigned to a node that does not exist, in `State.absent`."""
     if node is None or node in state.node_records:
         return
     if not state.nodes.pods(node):
@@ -613,7 +613,7 @@ def _apply_group_added(state: State, added: ev.Added, position: int, at: int) ->
     group = read_group(added.object, kind, arrival=position, created_us=created)
     group.deletion = _parse_deletion(metadata, at)
     _put_group(state, group, position, at)
-    _wake_on_victim_priority(state, group, position)
+    _wake_on_group_priority_change(state, group, position)
 
 
 def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
@@ -626,7 +626,7 @@ def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: i
         if new.uid != group.uid:
             raise CorruptLog(f"{kind} {updated.key} has uid {group.uid}, not {new.uid}")
         if (new.priority, new.disrupted_whole) != (group.priority, group.disrupted_whole):
-            _wake_on_victim_priority(state, group, position)
+            _wake_on_group_priority_change(state, group, position)
         new.manifest, new.condition, new.disruption = position, group.condition, group.disruption
         new.deletion = _parse_deletion(read_metadata(updated.object), at) or group.deletion
         group = new
@@ -652,7 +652,7 @@ def _apply_group_deleted(state: State, deleted: ev.Deleted, position: int, at: i
         raise CorruptLog(f"there is no {kind} {deleted.key} with uid {deleted.uid}")
     _store_incomplete_conditions(state, _pending_keys_below(state, kind, deleted.key), position, at)
     concerned = state.drop_group(kind, deleted.key)
-    _wake_on_victim_priority(state, group, position)
+    _wake_on_group_priority_change(state, group, position)
     if kind == POD_GROUP:
         state.deleting_groups.pop(deleted.key, None)
     for name in concerned:
@@ -671,9 +671,9 @@ def _store_incomplete_conditions(state: State, pods: Iterable[str], position: in
 
 
 def _store_incomplete_condition(state: State, pod: Pod, at: int) -> bool:
-    """Store the condition "incomplete tree" if `pod` has it by now, and return whether it has.
+    """Write the "incomplete group tree" condition to the Pod if it is due; return whether it was.
 
-    Until then it is not stored: it follows from the State and the time. The coming change would end that.
+    The condition is normally computed on demand, so it must be saved before a change removes its cause.
     """
     entity = None if pod.group is None else state.entity_of(pod)
     if entity is None or not is_incomplete_condition_due(entity, at):
@@ -682,8 +682,8 @@ def _store_incomplete_condition(state: State, pod: Pod, at: int) -> bool:
     return True
 
 
-def _wake_on_victim_priority(state: State, group: Group, position: int) -> None:
-    """Wake all entities if Pods below `group` are on nodes: as victims they have the priority of its root."""
+def _wake_on_group_priority_change(state: State, group: Group, position: int) -> None:
+    """Retry refused entities if a changed group has placed Pods: their priority as victims may differ."""
     if bound := state.bound_pods_below(group.kind, group.key):
         state.queue.record_and_wake(ChangeKind.FREED, position)
     for pod in bound:
@@ -751,7 +751,7 @@ def _validate_advice_event(state: State, advice: ev.Advised, position: int, _: i
 
 
 def _ignore_not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
-    """Change nothing: answers read a gap from the log."""
+    """Do nothing: a gap in the recording is read from the log directly, not from the State."""
 
 
 def _apply_object_observed(state: State, seen: ev.ObjectObserved, position: int, _: int) -> None:
@@ -868,7 +868,7 @@ def _apply_claim_change(state: State, change: ev.ClaimChange, position: int, at:
 
 
 def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at: int) -> None:
-    """Reserve the claim. If it was made for a Pod's extended resources, name it in the Pod's status."""
+    """Reserve a ResourceClaim. If it serves a Pod's extended resources, record it in the Pod's status."""
     _apply_claim_change(state, reserved, position, at)
     pod, claims = state.pods.get(reserved.consumer.removeprefix("Pod/")), state.devices.claims
     if state.schedules:
@@ -885,7 +885,7 @@ def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: in
 
 
 def _sync_volume_or_device(state: State, kind: str, key: str, position: int, at: int) -> None:
-    """Bring the facts and the queue up to date with an object, if it is about volumes or devices."""
+    """Update the volume and device indexes and the queue after such an object changed; ignore others."""
     facts = state.volume_or_device_store(kind)
     if facts is None:
         return

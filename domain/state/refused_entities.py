@@ -20,11 +20,11 @@ EntityQueue: TypeAlias = list[tuple[SortKey, str]]
 
 
 class Demand(NamedTuple):
-    """The minimum that an entity needs to start: nodes for `needed` of its pending Pods.
+    """The minimum that a job needs to start: how many of its pending Pods must get nodes.
 
-    `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
-    topology domain of that label. `is_admitted` gives the entities that Kueue has admitted buckets of their
-    own, since they may reserve nodes before older entities do.
+    `counts` gives the number of pending Pods of each shape. With a `topology_key`, all nodes must be in one
+    topology domain. `is_admitted` separates the jobs that Kueue has admitted, since they may reserve nodes
+    before older jobs do.
     """
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -36,7 +36,7 @@ class Demand(NamedTuple):
 
 
 class RefusedEntities:
-    """The refused entities, in one bucket for each demand.
+    """The queue entities found unschedulable, grouped into sorted lists by their resource demand.
 
     The bucket under None has the entities that have changed since their refusal, or that wait for victims.
     """
@@ -71,7 +71,7 @@ class RefusedEntities:
 
 
 class NamespaceQueues:
-    """The sorted entities of each namespace, in `lines[namespace]`. No queue is empty."""
+    """A sorted, non-empty queue of waiting entities for each namespace."""
 
     def __init__(self) -> None:
         self.lines: dict[str, EntityQueue] = {}

@@ -24,13 +24,12 @@ from ganger.domain.state.state import State
 
 def node_used_by(state: State, pod: Pod) -> str | None:
     """The node on which `pod` uses resources, or has them reserved because it is nominated there."""
-    if is_running(pod):
+    if is_active_on_node(pod):
         return pod.node
     return pod.nominated if pod.key in state.nominated else None
 
 
-def is_running(pod: Pod) -> bool:
-    """Whether `pod` is on a node and has not ended."""
+def is_active_on_node(pod: Pod) -> bool:
     return pod.node is not None and pod.phase not in TERMINAL_PHASES
 
 
@@ -46,7 +45,7 @@ def run_queueing_hints(
 ) -> None:
     """Wake the entities that a change of `pod` could help.
 
-    The Pod used the node `old` with the spec `before`, and uses the node `new` now; None means no node.
+    `old` and `new` are the Pod's previous and current node, or None. `before` is its previous spec.
     `bound` says that it was bound just now, so that `old` was only a nomination. Scores and rules about other
     Pods do not count a nominated Pod. To them it is a new Pod, even if `old` and `new` are the same node.
     """
@@ -65,7 +64,7 @@ def run_queueing_hints(
 def retry_nominated_to(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
     """Retry the entities that are nominated to `node`, since a Pod has taken free capacity there.
 
-    `by` is that Pod, if it may be only nominated itself. Its own entity is not retried.
+    If that Pod may itself be only nominated, pass it as `by`, so that its own entity is not retried.
     """
     if not state.nominated:
         return
@@ -103,7 +102,7 @@ def update_single_pod_entity(state: State, name: str, pod: Pod, position: int, a
 
 
 def update_group_entity(state: State, name: str, waiting: EntityPendingPods, position: int, at: int) -> None:
-    """Make, update or drop the entity `name`, to which all Pods in `waiting` belong."""
+    """Create or update a group's queue entry from its pending Pods; drop the entry if there are none."""
     if not waiting.pending:
         state.queue.drop(name)
         return
@@ -158,7 +157,7 @@ def update_entity_after_binding(state: State, pod: Pod, group: str, position: in
 
 
 def entity_backoff_end(state: State, since: int, failures: int, pods: int) -> int:
-    """Return when a backoff from `since` ends, after `failures` in a row and with `pods` Pods queued."""
+    """Return when an entity's backoff ends, given its start, the failures in a row and the Pod count."""
     config = state.config
     backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
     return backoff_end_time(since, backoff)
@@ -205,9 +204,9 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
 def simulate_repeated_refusal(
     state: State, entity: Entity, pending: Sequence[Pod], asks: RefusedRequest, at: int
 ) -> None:
-    """Move `entity` in the queue as a refused attempt on this State would, but without event and conditions.
+    """Requeue an entity as if an attempt had failed again, without writing an event or conditions.
 
-    Only for a State that has no log. None of the `pending` Pods is being deleted.
+    Only for a State that has no log. None of the entity's pending Pods may be terminating.
     """
     entity.attempts += 1
     entity.snapshot = state.position
@@ -218,7 +217,7 @@ def simulate_repeated_refusal(
 
 
 def _requeue(state: State, entity: Entity, at: int, asks: RefusedRequest, queued: int) -> None:
-    """Put `entity` back into the queue. After a failed attempt, it gets the backoff for `queued` Pods."""
+    """Put an entity back into the queue, after a failed attempt with a backoff based on its Pod count."""
     if entity.verdict is not LastOutcome.UNTRIED:
         entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else at
         entity.due_us = entity_backoff_end(state, at, entity.errors or entity.unschedulable, queued)

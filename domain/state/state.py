@@ -68,10 +68,10 @@ _DEVICE_KINDS = frozenset(kind.name for kind in DEVICE_KINDS)
 
 
 class State:
-    """One cluster. Pods and groups are under `namespace/name`, nodes under their name.
+    """The state of one cluster after a log event: its Pods, groups, nodes and scheduling queue.
 
-    `position` and `at` are the position and the time of the last event. `other_objects` has, by kind, the
-    objects that are no Pods, groups or nodes. Scheduling needs little of them.
+    Pods and groups are keyed by `namespace/name`, nodes by name. `position` and `at` are the log position and
+    the time of the last event. `other_objects` has the remaining stored objects, by kind.
     """
 
     def __init__(self) -> None:  # noqa: PLR0915 - each part is one statement, and its description another
@@ -120,7 +120,7 @@ class State:
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
     def cached(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
-        """The result of `make()`, cached under the key `what` until a call comes with another `stamp`."""
+        """Return the cached result of `make()` for a key; compute it again when the `stamp` differs."""
         found = self._remembered.get(what)
         if found is None or found[0] != stamp:
             found = self._remembered[what] = stamp, make()
@@ -129,7 +129,7 @@ class State:
 
     @property
     def policy(self) -> GpuPolicy | None:
-        """The settings of the policy `gpu`, or None if that policy does not decide here."""
+        """The settings of the scheduling policy `gpu`; None if it is off or ganger only observes."""
         return self.gpu.policy
 
     @property
@@ -163,7 +163,7 @@ class State:
 
     @property
     def schedules(self) -> tuple[str, ...]:
-        """The scheduler names for which ganger decides in a real cluster; none in a simulated one."""
+        """The `schedulerName` values that ganger serves in a real cluster; empty in a simulated one."""
         return () if self.observed is None else self.observed.schedules
 
     @property
@@ -222,7 +222,7 @@ class State:
         return Claimant(pod.key, pod.uid, spec.volumes, spec.entries, pod.generated, extended, shared)
 
     def recheck_claims(self, pod: Pod) -> None:
-        """Count the claims of the pending `pod` again, after a change of one of them or of its group."""
+        """Re-index a pending Pod's volume and device claims after a claim or its group has changed."""
         self._remove_claims(pod, PodStage.PENDING)
         self._add_claims(pod, PodStage.PENDING)
 
@@ -245,7 +245,7 @@ class State:
     def recount_gpus(self, claim: str | None = None, nodes: Iterable[str | None] | None = None) -> list[Pod]:
         """Count the claimed GPUs again, and return the Pods whose count has changed.
 
-        The cause is a change of one `claim`, of the ResourceSlices of `nodes`, or else of any device object.
+        Pass the changed ResourceClaim, or the nodes whose ResourceSlices changed, to limit the recount.
         """
         index = self.gpu_claims
         if claim is not None:
@@ -306,7 +306,7 @@ class State:
         return DEFAULT_PROFILE if first is None else self.profile_of(first.spec.scheduler)
 
     def profile_of(self, scheduler: str) -> Profile:
-        """The profile by which `scheduler` decides, with the score of the policy."""
+        """Return the profile of a scheduler name, with GPU bin-packing added under the policy `gpu`."""
         profile = self.config.profile_of(scheduler)
         return profile if self.policy is None else with_gpu_packing(profile)
 
@@ -322,7 +322,7 @@ class State:
         )
 
     def intern_group_key(self, key: str | None) -> str | None:
-        """Return `key` as the string object that its group or its Pods have, which saves memory."""
+        """Return the existing string object for this group key, so that Pods share it and save memory."""
         if key is None:
             return None
         if (group := self.groups.get(key)) is not None:
@@ -335,7 +335,7 @@ class State:
         return key if record is None else record.key
 
     def add_pod(self, pod: Pod) -> None:
-        """Count `pod` in its group and on its node, by its fields as they are now."""
+        """Add a Pod to the derived indexes: its group's members, its node's usage and its claims."""
         stage = self.stage_of(pod)
         if stage is PodStage.ENDED:
             return
@@ -362,14 +362,14 @@ class State:
                 members.add(stage, pod.key)
             if not self.forest.has_no_parent(pod.group):
                 if stage is PodStage.PENDING:
-                    self._add_to_entity(pod)
+                    self._add_pending_to_entity(pod)
                 self.forest.refresh_readiness(pod.group)
 
     def bind(self, pod: Pod, node: str) -> None:
-        """Put `pod`, which has no node yet, on `node`: the same as `remove_pod`, the change, and `add_pod`.
+        """Assign a pending Pod to a node and update the indexes.
 
-        Bindings are frequent. A pending Pod counts toward minCount as a bound Pod does, so that the trees of
-        groups need not be looked at.
+        A fast equivalent of `remove_pod`, setting the node, and `add_pod`. It skips the quorum update of
+        group trees, since pending and bound Pods both count toward minCount.
         """
         if self.stage_of(pod) is not PodStage.PENDING or pod.spec.volumes is not None or pod.spec.entries:
             self.remove_pod(pod)
@@ -386,10 +386,10 @@ class State:
             self._remove_pending(members, pod)
             members.add(PodStage.BOUND, pod.key)
             if not self.forest.has_no_parent(pod.group):
-                self._remove_from_entity(pod)
+                self._remove_pending_from_entity(pod)
 
     def nominate(self, pod: Pod, node: str | None) -> None:
-        """Set the nominated node of `pod`. Only `nominated` depends on it, so its group is left alone."""
+        """Set or clear a Pod's nominated node, and update the index of nominated Pods."""
         self.nominated.pop(pod.key, None)
         pod.nominated = node
         if node is not None and self.stage_of(pod) is PodStage.PENDING:
@@ -451,8 +451,8 @@ class State:
         if pod.deletion is not None:
             waiting.terminating += 1
 
-    def _add_to_entity(self, pod: Pod) -> None:
-        """Count `pod`, whose group has a parent, among the pending Pods of its entity."""
+    def _add_pending_to_entity(self, pod: Pod) -> None:
+        """Add a pending Pod of a nested group to the pending Pods of its whole group tree."""
         name = self.entity_name(pod)
         if not name.startswith(POD_GROUP):
             self._add_pending(self._pending_by_entity.setdefault(name, EntityPendingPods()), pod)
@@ -495,7 +495,7 @@ class State:
                 del self.members[pod.group]
             if not self.forest.has_no_parent(pod.group):
                 if stage is PodStage.PENDING:
-                    self._remove_from_entity(pod)
+                    self._remove_pending_from_entity(pod)
                 self.forest.refresh_readiness(pod.group)
         if pod.key in self.gpu_claims.pods:
             self.gpu_claims.remove(pod.key)
@@ -507,7 +507,7 @@ class State:
         if pod.deletion is not None:
             waiting.terminating -= 1
 
-    def _remove_from_entity(self, pod: Pod) -> None:
+    def _remove_pending_from_entity(self, pod: Pod) -> None:
         name = self.entity_name(pod)
         if (waiting := self._pending_by_entity.get(name)) is not None:
             self._remove_pending(waiting, pod)
@@ -522,7 +522,7 @@ class State:
         return self.groups_of_kind(kind).get(key)
 
     def leaf_group_keys(self, kind: str, key: str) -> list[str]:
-        """The key of a PodGroup, or the keys of the PodGroups below a composite. Neither need exist."""
+        """Return the keys of the PodGroups at or below a group. The group itself need not exist."""
         return [key] if kind == POD_GROUP else [leaf.key for leaf in self.forest.leaves(key)]
 
     def bound_pods_below(self, kind: str, key: str) -> list[Pod]:
@@ -538,16 +538,16 @@ class State:
         return sorted(others, key=lambda pod: pod.arrival)
 
     def is_below_minimum(self, root: Group) -> bool:
-        """Whether Pods below `root` are on nodes, but fewer than it needs."""
+        """Whether a gang is partly placed: some of its Pods are on nodes, but fewer than its minimum."""
         return self.has_bound_pods(root) and not self.has_minimum(root)
 
     def has_bound_pods(self, root: Group) -> bool:
         return any(self.members_of(leaf).bound for leaf in self.leaf_group_keys(root.kind, root.key))
 
     def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
-        """Whether the members of `root` that are on nodes reach its minimum.
+        """Whether enough of a gang's Pods are on nodes to reach its minimum.
 
-        `more` has a number to add for some PodGroups, by their key. It can be negative.
+        `more` maps PodGroup keys to a positive or negative adjustment of their Pod count.
         """
         tree = self.forest.tree(root)
         return tree.has_minimum(lambda leaf: len(self.members_of(leaf).bound) + more.get(leaf, 0))
@@ -574,21 +574,21 @@ class State:
         of_these = [*((leaf, POD_GROUP) for leaf in leaves), (key, kind)]
         concerned = dict.fromkeys(self.forest.root_entity_name(*each) for each in of_these)
         for pod in moved:
-            self._remove_from_entity(pod)
+            self._remove_pending_from_entity(pod)
         self._set_group(kind, key, group)
         for pod in moved:
-            self._add_to_entity(pod)
+            self._add_pending_to_entity(pod)
         concerned.update(dict.fromkeys(self.forest.root_entity_name(*each) for each in of_these))
         return tuple(concerned)
 
     def _stays_without_parent(self, kind: str, key: str, group: Group | None) -> bool:
-        """Whether this is a PodGroup without a parent, before and after: its Pods stay in their entity."""
+        """Whether the group is a PodGroup that has no parent, both before and after the change."""
         return (
             kind == POD_GROUP and self.forest.has_no_parent(key) and (group is None or group.parent is None)
         )
 
     def _set_group(self, kind: str, key: str, group: Group | None) -> None:
-        """Add, replace or remove a group, whatever the entities of its Pods are."""
+        """Add, replace or remove (None) a group, without moving its Pods between queue entities."""
         groups = self.groups_of_kind(kind)
         before = groups.get(key)
         if group is not None:
@@ -623,7 +623,7 @@ class State:
         return self.members.get(group) or Members()
 
     def pending_record_of(self, name: str) -> EntityPendingPods:
-        """The pending Pods of the entity `name`, which is no single Pod."""
+        """Return the record of pending Pods for the queue entity of a group or a group tree."""
         kind, _, key = name.partition("/")
         if kind != POD_GROUP:
             return self._pending_by_entity.get(name) or EntityPendingPods()
@@ -672,22 +672,22 @@ class State:
         return None if leaf is None else self.queue.entities[self.forest.root_entity_name(leaf)]
 
     def lane_of(self, pod: Pod, now: int) -> Lane | None:
-        """The lane of `pod` at `now`; None if it is not pending."""
+        """Return the Pod's queue state (active, backoff, …) at `now`; None if it is not pending."""
         entity = self.entity_of(pod)
         return None if entity is None else self.queue.lane_of(entity, now)
 
     def writable_pod(self, key: str) -> Pod:
-        """The record of a Pod, copied first if a fork shares it. Only such a record may be written to."""
+        """Return a Pod that is safe to modify, copying it first if a forked State shares it."""
         if self.own_pods is not None and key not in self.own_pods:
             self.own_pods.add(key)
             self.pods[key] = copy(self.pods[key])
         return self.pods[key]
 
     def fork(self, *, share_pods: bool = True) -> "State":
-        """An equal State with copies of the indexes. Neither sees what happens to the other afterwards.
+        """Return an independent copy of the State: later changes to one do not affect the other.
 
-        With `share_pods`, both States share the record of a Pod until either changes it (`writable_pod`).
-        Without it, the fork gets copies of all records, and this State is only read.
+        With `share_pods`, Pods are copied on write (`writable_pod`). Without it, all Pods are copied at once,
+        and the original State is not modified.
         """
         other = copy(self)
         if share_pods:

@@ -82,7 +82,7 @@ _NO_LABELS = msgspec.Raw(b"{}")
 
 
 class Metadata(msgspec.Struct, gc=False, rename="camel"):
-    """The fields of `metadata` that are read; `labels` are still in bytes."""
+    """The `metadata` fields that scheduling reads. Labels and owner references stay undecoded JSON."""
 
     name: str
     namespace: str = ""
@@ -160,7 +160,7 @@ def read_node(raw: msgspec.Raw) -> NodeFacts:
 
 
 def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created_us: int) -> Group:
-    """The PodGroup or CompositePodGroup in `raw`, which came at position `arrival`."""
+    """Parse a PodGroup or CompositePodGroup manifest. `arrival` is the log position of its creation."""
     metadata = read_metadata(raw)
     body = _decode_json(raw)
     spec = body.get("spec", {})
@@ -258,7 +258,7 @@ def topology_request_in(metadata: Metadata) -> TopologyDomainRequest | None:
 
 
 def preferred_topology_in(annotations: Mapping[str, str]) -> TopologyDomainRequest | None:
-    """The topology that a Pod or a job prefers, in the words of Kueue or KAI."""
+    """Return the preferred topology that Kueue's or KAI's annotations name; None if they name none."""
     if key := annotations.get(PREFERRED_TOPOLOGY):
         return TopologyDomainRequest(key, is_required=False)
     key = annotations.get(KAI_PREFERRED)
@@ -282,7 +282,7 @@ _decode_owners = msgspec.json.Decoder(tuple[_OwnerReference, ...]).decode
 
 @lru_cache(maxsize=1024)
 def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerReference, ...]:
-    """Parse `references` only if they contain `mark`. Cached: all Pods of an owner have equal ones."""
+    """Parse ownerReferences JSON, cached; return () without parsing if it lacks the bytes `mark`."""
     try:
         return _decode_owners(references) if mark in references else ()
     except msgspec.ValidationError:
@@ -299,8 +299,8 @@ def owner_pod_uid(metadata: Metadata) -> str | None:
 def service_subject_in(metadata: Metadata) -> str | None:
     """Return the Deployment, ReplicaSet or StatefulSet of a Pod as `Kind/namespace/name`, or None.
 
-    A ReplicaSet is named for its Deployment and the hash of its template. The Pods that `why` and `whatif`
-    plan are owned by the Deployment itself.
+    The Deployment's name is the ReplicaSet's name without the template hash. The hypothetical Pods of the
+    commands `why` and `whatif` name the Deployment as their direct owner.
     """
     owners = _parse_owner_references(bytes(metadata.owner_references), b'"apps/v1"')
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
@@ -322,7 +322,7 @@ def parse_time_or(text: str | None, otherwise: int) -> int:
 
 
 class SpecCache:
-    """Reads the specs of Pods. Equal specs, shapes and peers are one object, which saves memory and time."""
+    """Parses Pod specs, and interns the results so that equal specs are stored only once."""
 
     def __init__(self) -> None:
         self._shapes: dict[PodShape, PodShape] = {}
@@ -333,7 +333,7 @@ class SpecCache:
         self._labels: dict[tuple[str, str], tuple[str, str]] = {}
 
     def read(self, manifest: PodManifest) -> SchedulingSpec:
-        """The spec of a Pod. The key of the cache is its bytes without the names of its group and node."""
+        """Return a Pod's parsed spec, cached regardless of its `nodeName` and `schedulingGroup`."""
         metadata, fields = manifest.metadata, manifest.spec.copy()
         fields.pop("nodeName", None)
         fields.pop("schedulingGroup", None)
@@ -353,8 +353,8 @@ class SpecCache:
     def _spec_with_labels(self, template: bytes, namespace: str, labels: dict[str, str]) -> SchedulingSpec:
         """Return the spec of `template` for a Pod with this namespace and these labels.
 
-        Pods of Indexed Jobs and StatefulSets differ in a label. That changes their shape only if they have
-        rules about other Pods.
+        Pods of Indexed Jobs and StatefulSets differ in a label. The template is parsed again only if it has
+        affinity or spread rules about other Pods.
         """
         alike = self._by_template.get(template)
         if alike is None:
@@ -367,7 +367,7 @@ class SpecCache:
         return self._specs.setdefault(spec, spec)
 
     def intern_spec(self, spec: SchedulingSpec) -> SchedulingSpec:
-        """The first spec that was equal to `spec`, with the first equal shape and peer."""
+        """Return the one shared instance of an equal spec, interning its `shape` and `peer` too."""
         known = self._specs.get(spec)
         if known is None:
             shape = self._shapes.setdefault(spec.shape, spec.shape)
@@ -402,7 +402,7 @@ def read_labels(metadata: Metadata) -> dict[str, str]:
 
 
 def read_namespace_labels(raw: msgspec.Raw) -> dict[str, str]:
-    """The labels of the Namespace in `raw`, without that of its name, sorted."""
+    """Return a Namespace's labels, sorted, without the automatic label that repeats its name."""
     labels = read_labels(read_metadata(raw))
     return {key: value for key, value in sorted(labels.items()) if key != NAME_LABEL}
 

@@ -52,7 +52,7 @@ class TimeLimits:
                 self._workloads[key] = limit
 
     def workload_limits_by_subject(self) -> dict[str, TimeLimit]:
-        """The limit of each Workload, under the subject of its gang and under the subjects of its owners."""
+        """Return each Kueue Workload's time limit, keyed by `Kind/namespace/name` of its gang and owners."""
         if self._by_subject is None:
             self._by_subject = limits = {}
             for key, (limit, owners) in sorted(self._workloads.items()):

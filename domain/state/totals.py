@@ -26,11 +26,11 @@ class ResourceTotals(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Totals(msgspec.Struct, frozen=True, array_like=True):
-    """Amounts by resource, cpu and memory first, and how many gangs and Pods run and wait.
+    """A cluster's totals: amounts by resource (cpu and memory first), and running and waiting counts.
 
-    A gang runs if it has Pods on nodes, and waits if it has pending Pods: both can be true. `not_offered` is
-    what pending Pods request of some other resources, GPUs first. Nodes may offer these later. Until then,
-    their names are words of a tenant, which others must not see.
+    A gang runs if it has Pods on nodes, and waits if it has pending Pods; both can be true. `not_offered`
+    sums the pending requests for some resources that no node offers yet, GPUs first. Those resource names are
+    a tenant's own text, so other tenants must not see them.
     """
 
     resources: dict[str, ResourceTotals]
@@ -79,7 +79,7 @@ def _sum_pending_requests(state: State) -> tuple[dict[str, int], int]:
 
 
 def _count_consecutive_specs(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSpec, int]]:
-    """Yield each spec with the number of times that it comes in a row: Pods of one gang share one."""
+    """Yield (spec, count) for each run of identical Pod specs. The Pods of a gang share one spec."""
     last, count = None, 0
     for spec in specs:
         if spec is last:
@@ -93,7 +93,7 @@ def _count_consecutive_specs(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[
 
 
 def _running_gang_names(state: State) -> Iterator[str]:
-    """The names of the groups that have Pods on nodes; of a tree, that of its root."""
+    """Yield the name of each group that has Pods on nodes; for a nested group, the name of its root."""
     for group, members in state.members.items():
         if members.bound:
             yield group if state.forest.has_no_parent(group) else state.forest.root_entity_name(group)

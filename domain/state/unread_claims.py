@@ -24,7 +24,10 @@ from ganger.domain.volumes.facts import VolumeClaimFacts
 
 
 def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
-    """Return the claims of `pod` without those that cannot be evaluated; all of them for a bound Pod."""
+    """Return a Pod's volume and device claims, omitting those that depend on objects not yet read.
+
+    A bound Pod gets all its claims.
+    """
     claimant = state.claimant_of(pod)
     if state.observed is None or (pod.node is not None and pod.assumed is None):
         return claimant
@@ -36,7 +39,7 @@ def claims_that_can_be_evaluated(state: State, pod: Pod) -> Claimant:
 
 
 def unread_volume_kinds(state: State, pod: Pod) -> Iterator[Kind]:
-    """The kinds that are missing to evaluate the volumes of `pod`. They can repeat."""
+    """Yield the object kinds that must still be read to evaluate the Pod's volumes. Kinds may repeat."""
     for key in () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key):
         if (claim := state.volumes.claims.get(key)) is not None:
             yield from _unread_kinds_for_claim(state, pod, claim)
@@ -58,7 +61,7 @@ def _unread_kinds_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> 
 
 
 def unread_device_kinds(state: State, pod: Pod) -> Iterator[Kind]:
-    """The kinds that are missing to evaluate the devices of `pod`. They can repeat."""
+    """Yield the object kinds that must still be read to evaluate the Pod's devices. Kinds may repeat."""
     claimant = state.claimant_of(pod)
     claim_names = claimant.claim_names_by_entry()
     for entry in claimant.entries:
@@ -86,10 +89,10 @@ def _is_listed(state: State, kind: Kind, namespace: str = "") -> bool:
 
 
 def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
-    """Whether the State lacks an object that `pod` needs, and nothing shows that the cluster lacks it too.
+    """Whether an object that the Pod needs is absent from the State, but may exist in the cluster.
 
-    Another object of its kind and namespace shows that those were read. It must be older than the Pod, since
-    a newer one may have been added in a fork.
+    Another object of the same kind and namespace proves that the kind was read, but only if it is older than
+    the Pod: a newer one may have been added by a simulation.
     """
     namespace, _, name = key.rpartition("/")
     if _is_listed(state, kind, namespace):

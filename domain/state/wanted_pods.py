@@ -16,7 +16,7 @@ ANY_LABEL: Final = "*"
 
 
 class _Summary(msgspec.Struct, frozen=True, rename="camel"):
-    """The Pod counts that ganger stores in a job. It wants 0 if suspended, ended or being deleted."""
+    """The Pod counts that ganger adds to a stored job. A suspended, ended or deleting job wants 0."""
 
     wanted_pods: int | None = None
     name_label: str = ""
@@ -36,13 +36,13 @@ def _parse_summary(body: bytes) -> _Summary:
 
 
 def controller_of(pod: Pod) -> str | None:
-    """The subject of the service or the Job that replaces `pod`."""
+    """Return the Job or service that would recreate the Pod, as `Kind/namespace/name`; else None."""
     job = dict(pod.labels).get(JOB_NAME)
     return pod.service or (job and f"Job/{pod.namespace}/{job}")
 
 
 def operator_job_of(objects: ReadObjects, pod: Pod) -> str | None:
-    """Return the job of an operator that a label of `pod` names, as `Kind.group/namespace/name`."""
+    """Return the custom-resource job that a Pod's label names, as `Kind.group/namespace/name`."""
     for kind in sorted(objects):
         for label, name in pod.labels:
             job = objects[kind].get(f"{pod.namespace}/{name}")
@@ -52,7 +52,7 @@ def operator_job_of(objects: ReadObjects, pod: Pod) -> str | None:
 
 
 def will_replace_lost_pod(objects: ReadObjects, lost: Vacancy) -> bool:
-    """Whether a job or a service is known that goes on making Pods in place of `lost`."""
+    """Whether a known job or service still wants Pods, and so will replace the lost Pod."""
     return bool(wanted_pod_count(objects, lost.owner or lost.controller))
 
 
@@ -66,7 +66,7 @@ def wanted_pod_count(objects: ReadObjects, controller: str | None) -> int | None
 
 
 def failed_pod_count(objects: ReadObjects, job: str) -> int:
-    """Return the number of failed Pods in the status of the Job with this subject."""
+    """Return the failed Pod count in a Job's status; 0 if the Job was not read."""
     found = objects.get("Job.batch", {}).get(job.partition("/")[2])
     return 0 if found is None else _parse_summary(found.body).failed_pods
 
@@ -74,9 +74,10 @@ def failed_pod_count(objects: ReadObjects, job: str) -> int:
 def still_wanted_vacancies(
     objects: ReadObjects, vacancies: Sequence[Vacancy], bound: Mapping[str | None, int], *, if_unknown: bool
 ) -> list[Vacancy]:
-    """The last `vacancies` of each controller, as many as it wants beside the Pods that it has `bound`.
+    """Return the lost Pods that their controllers will still replace, preferring the latest losses.
 
-    If it is unknown how many Pods a controller wants, `if_unknown` decides whether its vacancies stay.
+    Each controller replaces as many Pods as it wants, minus those that are bound. If its desired count is
+    unknown, `if_unknown` says whether to include its lost Pods.
     """
     lacking: dict[str | None, int] = {}
     for name in {each.controller for each in vacancies}:

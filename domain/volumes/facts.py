@@ -88,7 +88,7 @@ class VolumeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     deleting: bool
 
     def refers_to_claim(self, claim: VolumeClaimFacts) -> bool:
-        """Whether its `claimRef` means `claim`, and not an earlier claim of the same name."""
+        """Whether the volume's `claimRef` points to this claim, not to an earlier one of the same name."""
         return self.claim == claim.key and self.claim_uid in ("", claim.uid)
 
 
@@ -106,7 +106,7 @@ class StorageClassFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class CsiNodeFacts(msgspec.Struct, frozen=True, gc=False):
-    """A CSINode. `limits` has each driver of the node with its largest number of volumes, if it has one."""
+    """A CSINode: the volume attach limit of each CSI driver on the node; None means no limit."""
 
     limits: dict[str, int | None]
 
@@ -236,7 +236,7 @@ def _parse_size(quantity: str | int | None) -> int:
 
 
 def _storage_class_name(manifest: Json) -> str:
-    """Return the StorageClass name. The old annotation comes before the field, as in Kubernetes."""
+    """Return the StorageClass name. As in Kubernetes, the legacy annotation overrides the field."""
     field = _nested_field(manifest, "spec").get("storageClassName") or ""
     return str(_nested_field(manifest, "metadata", "annotations").get(CLASS_ANNOTATION, field))
 
@@ -252,7 +252,7 @@ def _parse_topology_term(term: Json) -> SelectorTerm:
 
 
 def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:
-    """The manifest of `volume`, set aside for `claim`."""
+    """Return a PersistentVolume manifest with its `claimRef` set to the claim."""
     namespace, _, name = claim.key.partition("/")
     if not volume["spec"].get("claimRef"):
         volume = with_annotation(volume, BOUND_BY_CONTROLLER, "yes")
@@ -282,7 +282,7 @@ class InlineDisk(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class ClaimUse(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A volume from a claim. `name` is that of the claim, or that of the volume if it is `ephemeral`."""
+    """A Pod volume backed by a PVC. `name` is the claim's name, or for an ephemeral one the volume's."""
 
     name: str
     ephemeral: bool = False
@@ -316,7 +316,10 @@ def _parse_claim_use(volume: Json) -> ClaimUse | None:
 
 
 def _inline_disks(volume: Json) -> Iterator[InlineDisk]:
-    """Yield the inline disks. An rbd image gives one for each monitor: one common monitor is a conflict."""
+    """Yield the disks that a Pod volume names directly (GCE, iSCSI, EBS, RBD), for conflict checks.
+
+    An RBD image yields one disk per Ceph monitor, since two uses conflict if they share any monitor.
+    """
     for source, field in (("gcePersistentDisk", "pdName"), ("iscsi", "iqn")):
         if disk := volume.get(source):
             yield InlineDisk(f"{source} {disk.get(field)}", bool(disk.get("readOnly")))

@@ -52,7 +52,7 @@ T = TypeVar("T")
 class VolumeObjects:
     """The parsed storage objects of a cluster, by kind and key. It is mutable, and owned by one State.
 
-    No answer depends on the order in which they were put.
+    Query results do not depend on insertion order.
     """
 
     def __init__(self) -> None:
@@ -93,11 +93,11 @@ class VolumeObjects:
                 del self._by_claim[facts.claim]
 
     def volumes_with_claim_ref(self, claim: str | None) -> list[VolumeFacts]:
-        """The volumes whose `claimRef` has the key `claim` (None: which have none), by size and name."""
+        """Return the volumes whose `claimRef` names this claim (None: unclaimed), by size and name."""
         return sorted(self._by_claim.get(claim, {}).values(), key=lambda volume: (volume.size, volume.name))
 
     def attach_limits_on(self, node: str) -> Mapping[str, int | None]:
-        """The CSI drivers of a node, each with its largest number of volumes, if it has one."""
+        """Return the volume attach limit of each CSI driver on a node; None means no limit."""
         return self.csi_nodes[node].limits if node in self.csi_nodes else {}
 
     def attachments_on(self, node: str) -> Mapping[str, AttachmentFacts]:
@@ -116,7 +116,10 @@ class VolumeObjects:
         return claim.volume is None and storage_class is not None and storage_class.waits_for_consumer
 
     def cached(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
-        """Return `what(self, *more)`, cached until an object of `kind` changes. It may read no others."""
+        """Call a function on this store, and cache its result until an object of `kind` changes.
+
+        The function must not read objects of other kinds.
+        """
         cache = self._remembered.setdefault(kind, {})
         found: T | None = cache.get((what, more))
         if found is None:

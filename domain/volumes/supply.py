@@ -15,7 +15,7 @@ from ganger.domain.volumes.topology import NodeAffinityIndex, label_keys_in, nod
 
 
 class DelayedClaim(NamedTuple):
-    """A claim that waits for its first consumer, without its name. `volume` is set aside for it."""
+    """An unbound WaitForFirstConsumer claim: its request, and any selected node or pre-bound volume."""
 
     request: VolumeRequest
     selected_node: str | None = None
@@ -25,7 +25,7 @@ class DelayedClaim(NamedTuple):
 class VolumeOffer(NamedTuple):
     """A volume that a node offers to a claim: an existing `volume`, or None for a new one.
 
-    `capacity` is what the score counts, if that is known.
+    `capacity` is the size in bytes used for node scoring; None if unknown.
     """
 
     volume: str | None = None
@@ -50,16 +50,16 @@ class UnservedClaim(NamedTuple):
 def find_volumes_on_node(
     objects: VolumeObjects, claims: Sequence[DelayedClaim], node: NodeFacts, taken: Container[str] = ()
 ) -> list[VolumeOffer] | UnservedClaim:
-    """Return a source on `node` for each of `claims`, which are in `claim_sort_key`, or the first unserved.
+    """Return an existing or new volume on the node for each claim, or the first claim that gets none.
 
-    The `taken` volumes are not free.
+    The claims must be sorted by `claim_sort_key`. Volumes in `taken` are skipped.
     """
     for number, claim in enumerate(claims):
         if claim.selected_node not in (None, node.name):
             return UnservedClaim(number, NoVolumeReason.OTHER_NODE)
     sources: list[VolumeOffer] = []
     for number, claim in enumerate(claims):
-        source = _find_existing_volume(objects, claim, node, taken, sources) or _provision_new_volume(
+        source = _find_existing_volume(objects, claim, node, taken, sources) or _offer_new_volume(
             objects, claim.request, node
         )
         if isinstance(source, NoVolumeReason):
@@ -69,7 +69,7 @@ def find_volumes_on_node(
 
 
 def relevant_node_labels(objects: VolumeObjects, claim: DelayedClaim) -> set[str]:
-    """The keys of all labels of a node on which `find_volumes_on_node` can depend for `claim`."""
+    """Return the node label keys that can affect whether this claim gets a volume on a node."""
     storage_class = objects.classes[claim.request.storage_class]
     return (
         label_keys_in(None if claim.volume is None else objects.volumes[claim.volume].affinity)
@@ -96,7 +96,10 @@ def _find_existing_volume(
     taken: Container[str],
     earlier: Sequence[VolumeOffer],
 ) -> VolumeOffer | NoVolumeReason | None:
-    """The smallest volume for `claim` on `node`; None if a new one is needed."""
+    """Return the claim's pre-bound volume, or else the smallest free volume that the node can reach.
+
+    None means that a new volume is needed. An unreachable pre-bound volume gives a NoVolumeReason.
+    """
     if claim.selected_node is not None:
         return None
     if claim.volume is not None:
@@ -125,7 +128,7 @@ def _index_available_volumes(
     return NodeAffinityIndex((volume.affinity, volume) for volume in available_volumes(objects, request))
 
 
-def _provision_new_volume(
+def _offer_new_volume(
     objects: VolumeObjects, request: VolumeRequest, node: NodeFacts
 ) -> VolumeOffer | NoVolumeReason:
     storage_class = objects.classes[request.storage_class]
@@ -158,9 +161,9 @@ def _index_capacities(objects: VolumeObjects, storage_class: str) -> NodeAffinit
 
 
 def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeOffer]) -> int:
-    """The percentage of the capacity that stays free, as a mean over storage classes; 0 if none is known.
+    """Score a node by the percentage of storage left free, averaged over StorageClasses; 0 if unknown.
 
-    If a claim gets an existing volume, only such claims count. New volumes of a class share one capacity.
+    If any claim gets an existing volume, only those claims count. New volumes of a class share one capacity.
     """
     existing = any(source.volume is not None for source in sources)
     by_class: dict[str, tuple[int, int]] = {}
@@ -213,7 +216,7 @@ def available_volumes(objects: VolumeObjects, request: VolumeRequest) -> list[Vo
 
 
 def prebound_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> VolumeFacts | None:
-    """The volume whose `claimRef` names `claim`. Its class and its labels do not matter."""
+    """Return a suitable volume whose `claimRef` names the claim, ignoring StorageClass and labels."""
     harmless = (None, VolumeMismatch.CLASS, VolumeMismatch.LABELS)
     naming = objects.volumes_with_claim_ref(claim.key)
     return next(

@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 
 def node_matches_terms(terms: Reach, labels: Mapping[str, str]) -> bool:
-    """Whether a node with `labels` is allowed. Kubernetes does not read `matchFields` here."""
+    """Whether node labels match a volume's node affinity. As in Kubernetes, `matchFields` is ignored."""
     return terms is None or any(
         (term.labels or term.fields) and selects_labels(term.labels, labels) for term in terms
     )
@@ -35,7 +35,10 @@ def label_keys_in(terms: Reach) -> set[str]:
 
 
 def zone_requirements(volume: VolumeFacts) -> Iterator[Requirement]:
-    """The zone and region labels of `volume`. `a__b` means both; a label with an empty part is ignored."""
+    """Yield a node requirement for each zone or region label of a volume.
+
+    The value `a__b` allows zone `a` or zone `b`. A value with an empty part is ignored.
+    """
     for key in _CURRENT_KEYS:
         values = tuple(value.strip() for value in volume.labels.get(key, "").split("__"))
         if all(values):
@@ -43,7 +46,7 @@ def zone_requirements(volume: VolumeFacts) -> Iterator[Requirement]:
 
 
 def is_node_in_zones(zones: Iterable[Requirement], labels: Mapping[str, str]) -> bool:
-    """Whether a node with `labels` is in all `zones`. One without any zone or region label is."""
+    """Whether a node meets a volume's zone requirements. A node with no zone or region label passes."""
     if not any(key in labels for key in _CURRENT_KEYS):
         return True
     return all(labels.get(zone.key, labels.get(_CURRENT_KEYS[zone.key])) in zone.values for zone in zones)
@@ -56,9 +59,9 @@ def _narrowest_requirement(term: SelectorTerm) -> Requirement | None:
 
 
 class NodeAffinityIndex(Generic[T]):
-    """Finds the items that a node can reach, without a look at the others.
+    """An index of volumes or storage capacities by node affinity, to find those that a node can reach.
 
-    A cluster with local disks has as many affinities as nodes. Each is filed under a label that it requires.
+    With local disks there are as many affinities as nodes, so each is indexed by one label that it requires.
     """
 
     def __init__(self, items: Iterable[tuple[Reach, T]]) -> None:
@@ -82,7 +85,7 @@ class NodeAffinityIndex(Generic[T]):
             self._by_label.setdefault(required.key, {}).setdefault(value, []).append(number)
 
     def item_groups_for_node(self, labels: Mapping[str, str]) -> list[list[T]]:
-        """The items for a node with `labels`. Those with equal terms are one group, in their given order."""
+        """Return the items that a node can reach, grouped by equal node affinity, in insertion order."""
         numbers = self._unfiled.copy()
         for key, by_value in self._by_label.items():
             if key in labels:

@@ -50,7 +50,7 @@ _ECHOED_TEMPLATE: Final = re.compile(r"(?<=spec\.template: Invalid value: ).*?\}
 
 
 def validated_ref_of(manifest: Manifest, namespace: str) -> Ref:
-    """Return what `manifest` names, in `namespace` if it names none. Raise BadRequest if it is unnamed."""
+    """Return a manifest's kind, namespace and name as a Ref. Raise BadRequest if one is bad or missing."""
     for field in ("apiVersion", "kind"):
         if not isinstance(manifest.get(field), str):
             raise BadRequest(f"{field}: Required value: a manifest must have an apiVersion and a kind")
@@ -67,7 +67,7 @@ def validated_ref_of(manifest: Manifest, namespace: str) -> Ref:
 
 
 def with_generate_name(manifest: Manifest) -> Manifest:
-    """Return `manifest` for a generated name. That is as long as its own, unless its own is very short."""
+    """Replace a manifest's name with a `generateName` that gives names of equal length, if possible."""
     name = manifest["metadata"]["name"]
     prefix = name[:-_GENERATED_LETTERS].rstrip(".") or name
     return {**manifest, "metadata": {**manifest["metadata"], "name": "", "generateName": prefix}}
@@ -115,10 +115,10 @@ def _diff_to_patch(last: Any, new: Any, field: str, is_strategic: bool) -> Any:
 def manifest_from_dry_run(
     written: Manifest, returned: Manifest, *, is_new: bool
 ) -> tuple[Manifest, list[str]]:
-    """Return the object of a dry run as a manifest, without what ties it to that run, and warnings.
+    """Return a dry run's result without server-generated fields such as `uid`, and a list of warnings.
 
-    A Node stays as it was `written`, since the server taints it until its kubelet reports. So does a Pod that
-    exists, since a log lacks most of the fields with which it would be compared.
+    For a Node, return the user's manifest, since the server taints a Node until its kubelet reports. Do the
+    same for an existing Pod, since the log lacks most of the fields that would be compared.
     """
     if written["kind"] == NODE.name or (written["kind"] == POD.name and not is_new):
         return written, []
@@ -141,7 +141,7 @@ def manifest_from_dry_run(
 
 
 def is_secret(ref: Ref) -> bool:
-    """Return whether the words of the server about `ref` must stay hidden: they can repeat its content."""
+    """Whether the object is a Secret. Server messages about it are hidden, as they can quote its data."""
     return ref.kind.endswith("Secret")
 
 
@@ -153,9 +153,9 @@ class ServerRefusal(NamedTuple):
     message: str
 
     def why_apply_may_succeed(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
-        """Return a clause on why a real apply may succeed. Raise BadRequest if it would be refused.
+        """Explain why a real apply may succeed though the dry run failed; else raise BadRequest.
 
-        A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
+        It may depend on the `earlier` manifests, which a dry run does not store, or on objects being deleted.
         """
         message = _ECHOED_TEMPLATE.sub("{...}", _ECHOED_PATCH.sub("", self.message))
         shown = (
@@ -179,14 +179,14 @@ class ServerRefusal(NamedTuple):
 
 
 def unserved_kind_clause(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
-    """Return a clause if an `earlier` manifest defines this unserved kind; else raise BadRequest."""
+    """Explain that a kind needs a CRD from an earlier manifest. Raise BadRequest if there is no such CRD."""
     if (definition := _find_crd(manifest, earlier)) is not None:
         return _needs_uncreated_object_clause(definition)
     raise _refusal_error(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
 
 
 def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others: Sequence[Manifest]) -> None:
-    """Raise BadRequest for a job whose kind the cluster is known to lack, unless `others` have its CRD."""
+    """Raise BadRequest for a job whose CRD is neither installed nor among the other manifests."""
     for each in manifests:
         reader = readers_in(state).get(qualified_kind(each))
         if reader and is_crd_not_installed(state, reader.declared.kind) and not _find_crd(each, others):

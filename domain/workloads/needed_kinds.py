@@ -70,15 +70,15 @@ def is_needed_kind(api_group: str, kind: str) -> bool:
 
 
 def is_read_only_kind(api_group: str, kind: str) -> bool:
-    """Whether a kind is no gang, no Event and none of ganger's own: where Pods fit is known without it."""
+    """Whether a kind plays no part in placing Pods: it is no scheduling kind, no gang and no Event."""
     name = api_group, kind
     return name not in SCHEDULING_KINDS_BY_NAME and name not in EVENTS and adapter_for_kind(*name) is None
 
 
 def optional_resources(needed: Sequence[Kind]) -> frozenset[str]:
-    """Return the `needed` resources without which ganger still knows where Pods fit.
+    """Return the API resources that ganger can do without when it works out where Pods fit.
 
-    Events are not, if another system reports in them why a gang waits.
+    Events are required if the cluster has another gang system, which reports in them why a gang waits.
     """
     has_gangs = any(adapter_for_kind(kind.group, kind.name) for kind in needed)
     optional = frozenset(kind.resource for kind in needed if is_read_only_kind(kind.group, kind.name))
@@ -86,7 +86,7 @@ def optional_resources(needed: Sequence[Kind]) -> frozenset[str]:
 
 
 def listed_kind_name(api_group: str, kind: str) -> str | None:
-    """Return the name of a kind in KindListed; None if no answer depends on whether it was listed."""
+    """Return the name under which the log records that a kind was listed; None if it need not."""
     if (api_group, kind) in DECLARED or is_read_only_kind(api_group, kind):
         return f"{kind}.{api_group}".removesuffix(".")
     own = SCHEDULING_KINDS_BY_NAME.get((api_group, kind))
@@ -95,7 +95,7 @@ def listed_kind_name(api_group: str, kind: str) -> str | None:
 
 @lru_cache(maxsize=256)
 def kind_read_order(api_group: str, kind: str) -> int:
-    """Return the rank of a kind among objects of one moment: Pods name groups, and Events are about all."""
+    """Return a kind's sort key for objects read at the same time: groups before Pods, Events last."""
     if (api_group, kind) in EVENTS:
         return len(KINDS) + 2
     if is_read_only_kind(api_group, kind):
@@ -115,9 +115,9 @@ def needed_api_groups(declarations: Iterable[JobKind]) -> frozenset[str]:
 
 
 def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -> list[Kind]:
-    """Return the `served` kinds that an answer needs, in reading order: Pods last, as they name others.
+    """Return the kinds that the API server serves and ganger needs, in the order of reading them.
 
-    The first of `versions` is the one to read.
+    Pods come after the objects that they refer to. Each kind has its preferred API version first.
     """
     own = {(each.declared_kind.group, each.spec.kind): each.spec.versions for each in declarations}
     needed = [
@@ -129,6 +129,6 @@ def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -
 
 
 def _with_preferred_versions(versions: Sequence[str], kind: Kind) -> Kind:
-    """`kind` with those of its versions first that are among `versions`, else in the server's order."""
+    """Return the kind with its served API versions reordered, so that the given `versions` come first."""
     ours = [version for version in versions if version in kind.versions]
     return replace(kind, versions=tuple(dict.fromkeys([*ours, *kind.versions])))

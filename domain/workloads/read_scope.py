@@ -19,10 +19,11 @@ _OWN_PODS: Final = re.compile(rf"{POD.resource} were read in namespace (.+) only
 
 
 def describe_forbidden_kinds(forbidden: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
-    """A sentence for each `forbidden` kind, which maps to the namespace in which it was read, or to None.
+    """Yield sentences on the kinds that the user may not list, with the missing RBAC rule.
 
-    Volumes and devices share a sentence, and so do the `optional` resources. Each other sentence begins
-    with its resource, which `lacks_other_namespaces` looks for.
+    `forbidden` maps each kind to the only namespace that was readable, or to None. Volumes and devices share
+    a sentence, and so do the `optional` resources. Every other sentence begins with its resource name, which
+    `lacks_other_namespaces` relies on.
     """
     claims = {kind.resource for kind in CLAIM_KINDS}
     for kind, namespace in forbidden.items():
@@ -35,7 +36,7 @@ def describe_forbidden_kinds(forbidden: Mapping[Kind, str | None], optional: Con
 
 
 def describe_kubectl_refusal(what: str, plural: str) -> str:
-    """The sentence for an error of kubectl in a saved file. `what` names the objects, such as `Nodes`."""
+    """Return a sentence that some objects, such as Nodes, are missing as kubectl could not list them."""
     return f"{what} were not read: {_BY_KUBECTL}{plural}"
 
 
@@ -45,18 +46,18 @@ def forbidden_resources(state: State) -> tuple[str, ...]:
 
 
 def is_listing_forbidden(state: State, kind: Kind) -> bool:
-    """Whether `kubectl get KIND -A` would be refused. The sentence about kubectl has no API group."""
+    """Whether the user lacks the right to list this kind in all namespaces."""
     forbidden = forbidden_resources(state)
     return kind.resource in forbidden or kind.plural in forbidden
 
 
 def readable_namespaces(state: State) -> set[str]:
-    """The only namespaces in which the user could list Pods; empty if those are all, or none."""
+    """Return the namespaces to which the user's right to list Pods is limited; empty if all or none."""
     return set(_parse_readable_namespaces(() if state.observed is None else state.observed.lacks))
 
 
 def summarize_missing_rights(lacks: Sequence[str]) -> list[str]:
-    """`lacks` for a reader, with at most one sentence about missing rights."""
+    """Merge the messages about missing RBAC rights into one sentence. Leave other messages as they are."""
     forbidden, others = (
         _parse_forbidden_resources(*lacks),
         [each for each in lacks if not _parse_forbidden_resources(each)],
@@ -95,19 +96,22 @@ SOME_NAMESPACES: Final = (
 
 
 def recorded_namespaces(state: State) -> set[str] | None:
-    """The namespaces that a recorder with `-n` or a user with few rights is known to have read; else None."""
+    """Return the namespaces that were read, if `-n` or missing rights limited them; else None."""
     if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
         return readable_namespaces(state) or None
     return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
 
 
 def _has_listed_from_server(state: State) -> bool:
-    """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
+    """Whether ganger itself listed the objects from an API server.
+
+    Volume and device kinds are no proof, since an empty list in a user's file can mark those as listed.
+    """
     return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
 
 
 def has_listed_all(state: State, kind: Kind) -> bool:
-    """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
+    """Whether ganger listed all objects of a cluster-scoped kind from an API server without an error."""
     observed = state.observed
     if observed is None or not (observed.source == "api" or _has_listed_from_server(state)):
         return False
@@ -115,7 +119,7 @@ def has_listed_all(state: State, kind: Kind) -> bool:
 
 
 def is_crd_not_installed(state: State, kind: Kind) -> bool:
-    """Whether ganger has listed a running cluster, which does not serve this kind of custom resource."""
+    """Whether a live cluster is known not to serve this kind of custom resource."""
     if state.observed is None or state.observed.source != "api" or not _has_listed_from_server(state):
         return False
     # Its list may have failed.
@@ -126,10 +130,10 @@ def is_crd_not_installed(state: State, kind: Kind) -> bool:
 
 
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
-    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
+    """Whether the Pods of only some namespaces were read, so that the usage of nodes is incomplete.
 
-    An API server reports what it does not list, and so does `ganger dump`. In other lists, Pods of only one
-    namespace are the sign, which is not certain.
+    An API server and `ganger dump` report this. For other files, it is guessed if all Pods are in one
+    namespace, unless `for_certain` is set.
     """
     if readable_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
         return True

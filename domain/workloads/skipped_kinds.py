@@ -35,7 +35,8 @@ _POD_FIELD_NAMES: Final = frozenset(
 def is_skipped_kind(manifest: dict[str, Any]) -> bool:
     """Return whether `manifest` is of a kind that ganger does not support, and that creates no Pods.
 
-    A misspelt kind is not skipped, so that it is refused. A custom resource is judged by its name and fields.
+    A misspelt kind is not skipped, so that the user gets an error. For a custom resource, the kind's name and
+    the spec's fields decide whether it may create Pods.
     """
     kind, api_version = manifest.get("kind"), manifest.get("apiVersion")
     if not isinstance(kind, str) or not isinstance(api_version, str) or kind.lower() in _SUPPORTED_KINDS:

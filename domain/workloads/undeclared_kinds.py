@@ -56,7 +56,7 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 
 @lru_cache(maxsize=1024)
 def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
-    """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
+    """Return a generic declaration for an unknown custom kind that may be a job; None for other kinds."""
     if (
         "." not in group
         or not _KIND.fullmatch(kind)
@@ -81,12 +81,12 @@ def undeclared_job_kind_named(qualified: str) -> ReadKind | None:
 
 @lru_cache(maxsize=1024)
 def is_job_kind(qualified: str) -> bool:
-    """Return True if the objects of this kind that a log has are jobs, or parts of jobs."""
+    """Whether ganger treats a kind as a job or a part of one: it has a reader, or is an unknown CRD."""
     return qualified in READER_OF or undeclared_job_kind_named(qualified) is not None
 
 
 def job_kinds_in(state: State) -> list[str]:
-    """The kinds with a reader of their own, and the other kinds of job that `state` has read."""
+    """Return all job kinds that have a reader, plus the unknown job kinds that the State has read."""
     readers, seen = readers_in(state), {*state.read_objects, *(name for name, _ in state.listed)}
     return [
         *readers,
@@ -95,7 +95,7 @@ def job_kinds_in(state: State) -> list[str]:
 
 
 def matches_kind_word(asked: str, group: str, kind: str) -> bool:
-    """Whether a user's word for a kind, such as `sweeps.example.com`, means this one."""
+    """Whether a kind as a user typed it, such as `sweeps.example.com`, matches this group and kind."""
     return normalize_kind(asked) == normalize_kind(kind) and asked.lower().partition(".")[2] in ("", group)
 
 
@@ -114,10 +114,10 @@ def owners_of(source: Source) -> list[ObjectName]:
 def select_job_parts(
     others: Mapping[ObjectName, Source], read: Iterable[Source], kind_word: str, listed: Container[str] = ()
 ) -> set[ObjectName]:
-    """Return the `others` that are jobs, are below a job, or are above something that is `read`.
+    """Select the objects of unknown kinds that are jobs, belong to a job, or own an object that was read.
 
-    Jobs are of the `kind_word` kind, or of one that the user had `listed`. If no kind is asked about, so are
-    the objects that seem to want Pods.
+    An object is a job if its kind matches `kind_word` or is in `listed`. Without `kind_word`, an object that
+    seems to need Pods is a job too.
     """
     owners = {name: owners_of(source) for name, source in others.items()}
     selected = {
@@ -140,7 +140,7 @@ def select_job_parts(
 
 
 def _seems_to_want_pods(kind: str, source: Source) -> bool:
-    """Whether an object describes Pods, is no pattern for other objects, and does not report Ready."""
+    """Whether an object describes Pods, is not a template or schedule for others, and is not Ready."""
     if _OF_PATTERNS.search(kind):
         return False
     try:

@@ -25,7 +25,7 @@ def is_job_kind_manifest(manifest: Mapping[str, Any]) -> bool:
 
 
 def parse_job_kinds(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple[JobKind, ...]:
-    """Return the JobKinds in `documents`, which come with their places. Raises BadRequest."""
+    """Parse (document, source location) pairs into JobKinds. Raise BadRequest if one is invalid."""
     by_name: dict[str, JobKind] = {}
     for document, place in documents:
         try:
@@ -38,7 +38,7 @@ def parse_job_kinds(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple
 
 
 def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
-    """Raise ValueError if the name is taken: logs and answers name a kind without its API group."""
+    """Raise ValueError if a JobKind's kind is built in or already declared, even in another API group."""
     kind = declaration.declared_kind
     built_in = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
     taken = [(each, "is built in") for each in built_in]
@@ -62,7 +62,7 @@ def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> No
 
 
 def describe_kind_mismatch(declaration: JobKind, other: Kind) -> str:
-    """Return a sentence if `declaration` seems to be meant for the `other` kind, and does not match it."""
+    """Return a warning if a JobKind nearly matches a kind but cannot apply to it; else an empty string."""
     own, title = declaration.declared_kind, f"the JobKind {declaration.metadata.name} is not used"
     if own.qualified_name == other.qualified_name:
         return "" if other.namespaced else f"{title}: its CRD must be namespaced, and is cluster-wide"
@@ -93,7 +93,7 @@ def job_kind_to_manifest(declaration: JobKind) -> dict[str, Any]:
 def job_kind_events(
     state: State, declarations: Sequence[JobKind], *, drops_others: bool = False
 ) -> list[ObjectObserved | ObjectGone]:
-    """Return the events after which `state` has `declarations`. Of two for one kind, the later counts."""
+    """Return the log events that store new or changed JobKinds. For duplicates, the last one wins."""
     logged = state.read_objects.get(JOB_KIND.name, {})
     bodies = {each.metadata.name: canonical_json(job_kind_to_manifest(each)) for each in declarations}
     dropped = sorted(logged.keys() - bodies.keys()) if drops_others else []

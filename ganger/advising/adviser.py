@@ -47,9 +47,10 @@ class Adviser:
         cluster.listen(self._queue_new_events)
 
     def compute_new_advice(self) -> list[Advised]:
-        """Return the advice that the caller must write. Call it after each batch, and as time passes.
+        """Return ganger's new decisions on the recorded cluster, for the caller to append to the log.
 
-        The first call, also after `pause`, means that the log has all kinds of objects.
+        Call it after each batch of events, and periodically. Before the first call, and the first after
+        `pause`, all kinds of objects must have been listed.
         """
         if len(self._unseen) > MAX_BACKLOG:
             self.pause()
@@ -67,7 +68,7 @@ class Adviser:
             raise
 
     def pause(self) -> None:
-        """Give no advice on what is written from now on: a kind is being listed, or is not watched."""
+        """Stop advising until the next `compute_new_advice`, while a kind is being listed or is unwatched."""
         self._scheduler = None
         self._unseen.clear()
         self._findings.clear()
@@ -94,7 +95,7 @@ class Adviser:
                 return
 
     def _advise_on_initial_refusals(self, scheduler: ShadowScheduler, end: int) -> Iterator[Advised]:
-        """Yield advice on the refusals that existed before the adviser started and have none yet."""
+        """Yield advice for entities that were refused before the adviser started and have no advice yet."""
         while self._listed and self._cluster.clock.now() < end:
             entity = scheduler.state.queue.entities.get(self._listed.popleft())
             if entity is None or entity.snapshot > self._began:
@@ -105,7 +106,7 @@ class Adviser:
                 yield advice
 
     def _advise_on_incomplete_groups(self, state: State) -> Iterator[Advised]:
-        """Advice on groups that lack members or groups, and have not changed since the last look."""
+        """Yield advice for groups that lack Pods or child groups, and are unchanged since the last check."""
         (position, at), now = self._looked, self._cluster.clock.now()
         if self._unseen or now < at + INCOMPLETE_AFTER_US:
             return
@@ -128,7 +129,7 @@ class Adviser:
 
 
 def advice_digest(advice: Advised) -> bytes:
-    """Hash the texts of `advice`, without free amounts and nodes, which change with each other Pod."""
+    """Hash `advice` to detect changes, ignoring free amounts and nodes, which change all the time."""
     texts = [
         advice.message,
         *(each.message for each in advice.groups),

@@ -14,7 +14,7 @@ ADVISED = Advised.__name__
 
 
 def decode_advice(stored: StoredEvent) -> Advised:
-    """The payload of `stored`, which must be advice."""
+    """Decode the payload of a stored `Advised` event."""
     advice = EVENT_READER.decode_event(stored.type, stored.line).payload
     assert isinstance(advice, Advised)
     return advice
@@ -29,7 +29,7 @@ def last_advice(cluster: Cluster, entity: str, *, after: int = 0, until: int | N
 def newest_decisions(
     cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
 ) -> Iterator[StoredEvent]:
-    """What ganger decided, newest first: its attempts, and its advice where another scheduler decides."""
+    """Yield ganger's scheduling attempts, plus its advice in an observed cluster, newest first."""
     attempts = cluster.log.events_of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
     if not cluster.is_observed:
         return attempts

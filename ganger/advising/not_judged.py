@@ -45,10 +45,10 @@ def unmodelled_factors(
     refused_then: bool | None,
     copy: HasManifests | None = None,
 ) -> Iterator[str]:
-    """Yield what ganger does not model and may block `pods` of `group`, although they would fit.
+    """Yield the factors that ganger does not model and that may block Pods which otherwise fit.
 
-    If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
-    `state` can be that of a `copy` of the cluster.
+    `refused_then` is true if ganger also found no room when the scheduler refused the Pods, which rules out
+    quota. Pass `copy` if `state` belongs to a copy of the cluster.
     """
     if lacks_other_namespaces(state, for_certain=refused_then is not False):
         yield UNREAD_PODS
@@ -67,9 +67,10 @@ def unmodelled_factors(
 def unmodelled_scheduler_factors(
     cluster: HasManifests, state: State, pods: Sequence[Pod], group: Group | None
 ) -> list[str]:
-    """`plugins of NAME` for each scheduler of `pods` that ganger does not know.
+    """Return the text `plugins of NAME` for each of the Pods' schedulers that ganger does not know.
 
-    Of a `ganger schedule` with a published policy, only profiles that are not the default are unknown.
+    A ganger scheduler that published its policy is known, except that non-default profiles give `profiles of
+    NAME`.
     """
     found = []
     for name in (
@@ -87,7 +88,7 @@ def unmodelled_scheduler_factors(
 def _adapters_by_custom_scheduler(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> "dict[str, GangSystemAdapter | None]":
-    """The schedulers of `pods` but for the default one, with their adapters."""
+    """Map each non-default scheduler name of the Pods to its adapter, or to None if it is unknown."""
     from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 
     system = gang_system_adapter(cluster, group)
@@ -97,7 +98,7 @@ def _adapters_by_custom_scheduler(
 
 
 def unmodelled_factors_clause(not_judged: Sequence[str]) -> str:
-    """Return a clause such as `its volumes may decide`."""
+    """Join the factors that ganger does not model into a clause such as `its volumes may decide`."""
     return f"{' and '.join(_IN_SENTENCES.get(each, f'the {each}') for each in not_judged)} may decide"
 
 
@@ -129,10 +130,13 @@ def unmodelled_gang_fields(
     return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
 
 
-def find_topology_key_on_no_node(
+def find_unmatched_topology_key(
     state: State, system: "GangSystemAdapter | None", group: Group | None
 ) -> str | None:
-    """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
+    """Return a topology key of the group's tree that is a label of no node; None if there is none.
+
+    Only gang systems with topology aliases are checked.
+    """
     if system is None or group is None or not system.topology_aliases:
         return None
     root = state.forest.ancestor_chain(group.kind, group.key).root or group

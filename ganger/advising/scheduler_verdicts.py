@@ -23,10 +23,10 @@ class HasManifests(Protocol):
 
 
 class SchedulerRefusal(NamedTuple):
-    """Another scheduler's refusal to start a Pod or a group, with its message in `words`.
+    """Another scheduler's report that it cannot start a Pod or a group.
 
-    `position` is where in the log it last refused it, and `at` when, as far as it reports. That last message
-    need not name the cause: `words` are older ones that do, if there are any.
+    `position` (in the log) and `at` (the reported time) belong to the latest refusal. `words` is the verdict
+    with the message; an older one is used if the latest names no cause.
     """
 
     position: int
@@ -51,7 +51,7 @@ def is_vague_verdict(words: VerdictObserved) -> bool:
 
 
 def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) -> SchedulerRefusal | None:
-    """Return why the scheduler refuses `record`, its group or its members; None if it reports no refusal."""
+    """Return the scheduler's current refusal of a Pod or group, or of its group or members; else None."""
     refusals = list(_current_refusals(cluster, state, record))
     if not refusals:
         return None
@@ -68,7 +68,10 @@ def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) 
 
 
 def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> list[str]:
-    """Return the schedulers' current messages on why `record`, its group or its members do not start."""
+    """Return the scheduler's current messages on why a Pod or group does not start.
+
+    A Pod without messages of its own gets those of its group. A group also gets those of its members.
+    """
     own = record.subject if isinstance(record, Pod) else None
     refusals = [each.words for each in _current_refusals(cluster, state, record)]
     about = [words for words in refusals if words.subject == own] or refusals
@@ -76,19 +79,19 @@ def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> lis
 
 
 def last_admission_verdict(cluster: Cluster, state: State, group: Group) -> VerdictObserved | None:
-    """Return another system's last verdict on whether `group` may have Pods; None if there is none."""
+    """Return the latest admission verdict on `group` by a system such as Kueue; None if there is none."""
     said = _read_verdicts(cluster, state, [group.subject])
     return next((each.words for each in said if each.words.condition == ADMITTED), None)
 
 
 def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | None:
-    """Return whether its system has admitted `group`; None if that reports nothing."""
+    """Return whether a system such as Kueue has admitted `group`; None if there is no verdict."""
     said = last_admission_verdict(cluster, state, group) if group is not None and group.foreign else None
     return None if said is None else said.status == "True"
 
 
 def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "GangSystemAdapter | None":
-    """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
+    """Return the adapter for the third-party system that defines `group`; None for a native or no group."""
     if group is None or not group.foreign:
         return None
     from ganger.domain.workloads.gang_systems.registry import adapter_for_system
@@ -118,10 +121,10 @@ def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -
 
 
 def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
-    """Yield the refusals that still apply, newest first.
+    """Yield the scheduler's refusals that still apply to a Pod or group, newest first.
 
-    These are the last one for each object and condition, and after a vague one older ones, up to one that
-    names a cause.
+    Only the latest refusal per object and condition counts. If it names no cause, older ones follow, up to
+    one that does.
     """
     over: set[tuple[str, str]] = set()
     for verdict in _read_verdicts(cluster, state, _log_subjects_with_verdicts(state, record)):
@@ -135,7 +138,7 @@ def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> It
 
 
 def _log_subjects_with_verdicts(state: State, record: Pod | Group) -> list[str]:
-    """Return the subjects with the verdicts about `record`. Those of Pods are also under their PodGroup."""
+    """Return the log subjects under which verdicts on a Pod or group are indexed; for a member, its group."""
     if isinstance(record, Pod):
         return [record.subject if record.group is None else f"{POD_GROUP}/{record.group}"]
     leaves = (f"{POD_GROUP}/{leaf}" for leaf in state.leaf_group_keys(record.kind, record.key))
@@ -143,7 +146,7 @@ def _log_subjects_with_verdicts(state: State, record: Pod | Group) -> list[str]:
 
 
 def _read_verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_LoggedVerdict]:
-    """Yield the verdicts under `subjects`, newest first."""
+    """Yield the logged scheduler verdicts about the given objects, newest first."""
     histories = [
         cluster.log.history(subject, until=state.position, newest_first=True) for subject in subjects
     ]
@@ -157,7 +160,7 @@ def _read_verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Itera
 def _is_still_relevant(state: State, words: VerdictObserved) -> bool:
     """Return whether the verdict is about an object that still exists and, if it is a Pod, waits.
 
-    Kubernetes Events about a Pod report why it is not admitted. That is over once its gates are gone.
+    A Kubernetes Event on why a Pod is not admitted is relevant only while the Pod has scheduling gates.
     """
     kind, _, key = words.subject.partition("/")
     if kind != "Pod":

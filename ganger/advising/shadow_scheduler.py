@@ -38,7 +38,7 @@ _LIFTED_BY_OTHER_PODS: Final = (inter_pod_affinity.AFFINITY_UNMET, pod_topology_
 
 
 class _ReportedAttempt(NamedTuple):
-    """An attempt of the other scheduler: its first verdict, and the subjects and conditions of all."""
+    """One attempt of the real scheduler: when its first verdict came, and which verdicts were seen so far."""
 
     position: int
     at: int
@@ -46,7 +46,7 @@ class _ReportedAttempt(NamedTuple):
 
 
 class ShadowScheduler:
-    """Replays a cluster's events on its own `state`, and decides where the real scheduler decided."""
+    """Replays a cluster's events, and computes ganger's decision at each decision of the real scheduler."""
 
     def __init__(self, cluster: Cluster, state: State) -> None:
         self.state = state
@@ -57,7 +57,7 @@ class ShadowScheduler:
     def advise_on_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised | None]:
         """Apply `events` to the State, yielding ganger's advice, or None, for each verdict and binding.
 
-        The caller can stop after each of these: no later event has been taken by then.
+        Events are consumed lazily, so the caller can stop after any result without losing one.
         """
         for is_judged, run in groupby(events, self._is_binding_or_verdict):
             if is_judged:
@@ -70,7 +70,10 @@ class ShadowScheduler:
         return [name for name, entity in self.state.queue.entities.items() if entity.rejected]
 
     def advise_on_listed_refusal(self, name: str) -> ev.Advised | None:
-        """The advice for an entity whose refusal was found in a list; None if it is not to be tried."""
+        """Return ganger's advice for an entity that was already refused when the cluster was listed.
+
+        Return None if the entity is gone, no longer refused, or not ready to be scheduled.
+        """
         entity = self.state.queue.entities.get(name)
         advice = None if entity is None or not entity.rejected else self._advise_on_refusal(entity)
         return None if advice is None else replace(advice, listed=True)
@@ -107,9 +110,9 @@ class ShadowScheduler:
         return with_unmodelled_rules(advice, tuple(not_judged))
 
     def _may_have_parallel_bindings(self, pod: Pod) -> bool:
-        """Whether other Pods of its group, or equal ones, may have a node whose binding is on its way.
+        """Return whether Pods of the same group, or identical Pods, may have bindings still in flight.
 
-        A scheduler binds in parallel. The last of these bindings is judged with all the others.
+        Schedulers bind in parallel, so only the last binding can be checked against all the others.
         """
         state = self.state
         if pod.group is not None:
@@ -119,7 +122,7 @@ class ShadowScheduler:
         return any(other.spec == pod.spec for other in others)
 
     def _advise_on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
-        if not _reports_failed_attempt(verdict):
+        if not _is_fresh_refusal(verdict):
             return None
         state = self.state
         kind, _, key = verdict.subject.partition("/")
@@ -156,7 +159,7 @@ class ShadowScheduler:
 
 
 def first_verdict_position(cluster: Cluster, group: str, position: int) -> int:
-    """The position of the first verdict in `group` on the attempt that has a verdict at `position`."""
+    """Given the log position of a verdict on a group, return that of the same attempt's first verdict."""
     log, first = cluster.log, position
     earliest = max(
         log.position_at(cluster.event(position).at - ATTEMPT_WINDOW_US), log.position_before_start()
@@ -164,7 +167,7 @@ def first_verdict_position(cluster: Cluster, group: str, position: int) -> int:
     reported: set[tuple[str, str]] = set()
     for stored in log.history(group, after=earliest, until=position):
         match EVENT_READER.decode_event(stored.type, stored.line).payload:
-            case ev.VerdictObserved() as verdict if _reports_failed_attempt(verdict):
+            case ev.VerdictObserved() as verdict if _is_fresh_refusal(verdict):
                 about = verdict.subject, verdict.condition
                 if not reported or about in reported:
                     first, reported = stored.position, set()
@@ -176,6 +179,6 @@ def first_verdict_position(cluster: Cluster, group: str, position: int) -> int:
     return first
 
 
-def _reports_failed_attempt(verdict: ev.VerdictObserved) -> bool:
-    """Return whether `verdict` is a fresh refusal. A repeat count can be half an hour late."""
+def _is_fresh_refusal(verdict: ev.VerdictObserved) -> bool:
+    """Return whether `verdict` is a first refusal. Repeats are ignored: they can arrive 30 minutes late."""
     return verdict.status == "False" and verdict.condition != DISRUPTION_TARGET and verdict.attempts <= 1

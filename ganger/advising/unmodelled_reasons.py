@@ -114,10 +114,11 @@ def unmodelled_reasons_for_pods(
 
 
 def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequence[str]) -> tuple[str, ...]:
-    """The resources of `pods` that no node lists, and that their scheduler does not call insufficient.
+    """Return the Pods' extended resources that a scheduler extender appears to manage.
 
-    NodeResourcesFit skips those that an extender manages. It takes a sign of one: that scheduler has bound
-    Pods with the resource, or it gives a reason of its own while nodes list other resources of the vendor.
+    NodeResourcesFit skips such resources. One qualifies if no node lists it, the scheduler does not call it
+    insufficient, and there is evidence: the scheduler has bound Pods that request it, reports an extender
+    failure, or gives a custom reason while nodes list other resources of the same vendor.
     """
     requested = {
         name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name
@@ -137,7 +138,7 @@ def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequ
 
 
 def are_known_scheduler_phrases(reasons: Iterable[str]) -> bool:
-    """Whether `reasons` have only counts and known words of kube-scheduler. Others can be any text."""
+    """Return whether each reason is a fixed kube-scheduler phrase with a count, rather than free text."""
     return all(
         each.lstrip("0123456789 ") in (*_VOLUME_REASONS, *_DEVICE_REASONS, *_KINDS_BY_REASON)
         for each in reasons
@@ -145,10 +146,10 @@ def are_known_scheduler_phrases(reasons: Iterable[str]) -> bool:
 
 
 def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
-    """The reasons for which nodes refuse `pods`, with their counts: `2 Insufficient nvidia.com/gpu`.
+    """Extract the reasons from a scheduler message, such as `2 Insufficient nvidia.com/gpu`.
 
-    Any other word could be a name of another tenant. So each reason is cut to the fixed words of
-    kube-scheduler, and the list is empty if a reason is not known.
+    Each is cut to kube-scheduler's fixed phrase, since other words could name another tenant's objects. The
+    list is empty if any reason is unknown.
     """
     requested = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests}
     phrases = {
@@ -172,13 +173,13 @@ def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
 
 
 def _to_kube_scheduler_format(message: str) -> str:
-    """The list of Volcano or KAI as kube-scheduler writes it. KAI has a line for each reason."""
+    """Rewrite a Volcano or KAI message about unavailable nodes in kube-scheduler's format."""
     message = re.sub("nodes are unavailable: |enough resources were found: ", _REASONS_PREFIX, message)
     return re.sub(r"\.? ?\n(?=\d+ )", ", ", message)
 
 
 def unread_kinds_for_reason(state: State, reason: str) -> list[Kind]:
-    """The kinds that the cluster has, as `reason` shows, and that were not read."""
+    """Return the kinds of objects that a scheduler's reason refers to, but that ganger never read."""
     return [
         kind
         for text, kinds in _KINDS_BY_REASON.items()
@@ -188,7 +189,7 @@ def unread_kinds_for_reason(state: State, reason: str) -> list[Kind]:
 
 
 def unmodelled_reasons(messages: Iterable[str]) -> tuple[str, ...]:
-    """The reasons in `messages` that Nodes and Pods do not explain, with their counts, each once.
+    """Return the distinct reasons in scheduler messages that Nodes and Pods alone cannot explain.
 
     Example: `2 node(s) didn't match PersistentVolume's node affinity`.
     """
@@ -208,7 +209,7 @@ def _unmodelled_reasons_in(message: str) -> Iterator[str]:
 
 
 def _parse_reason_counts(message: str) -> Iterator[tuple[str, str]]:
-    """Each count with its space, and its reason. A reason that is about all nodes has no count."""
+    """Yield pairs like `("2 ", "Insufficient cpu")` from a scheduler message. The count may be empty."""
     _, found, rest = message.partition(_REASONS_PREFIX)
     for item in rest.partition(". ")[0].removesuffix(".").split(", ") if found else ():
         count, space, reason = item.partition(" ")

@@ -15,7 +15,7 @@ _IF_STARTED: Final = ", unless it has only just started"
 
 
 def unread_kinds_needed_by(state: State, pods: Sequence[Pod]) -> list[Kind]:
-    """The kinds that are missing to be sure that `pods` of an observed cluster fit, each once."""
+    """Return the volume and device kinds that ganger did not read, but needs to check that the Pods fit."""
     kinds = [kind for pod in pods for kind in unread_volume_kinds(state, pod)]
     kinds += [kind for pod in pods for kind in unread_device_kinds(state, pod)]
     if (
@@ -28,17 +28,17 @@ def unread_kinds_needed_by(state: State, pods: Sequence[Pod]) -> list[Kind]:
 
 
 def kubectl_get_advice_sentence(kinds: Iterable[Kind]) -> str:
-    """A sentence with the command that saves `kinds`."""
+    """Return a sentence that advises the user to save the unread kinds with `kubectl get`."""
     return f"Save what was not read {_kubectl_get_clause(kinds)}"
 
 
 def unread_kinds_hint(state: State, kinds: Sequence[Kind]) -> str:
-    """A clause that follows the names of the unread `kinds`: the rule to add, or else how to save them."""
+    """Return a hint on how to get the unread kinds: an RBAC rule to add, or else a kubectl command."""
     return describe_missing_rbac_rule(state, kinds) or f"save them {_kubectl_get_clause(kinds)}"
 
 
 def describe_missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
-    """The rule of RBAC that lets ganger read the unread `kinds`; None if it did not ask an API server."""
+    """Describe the RBAC rule that ganger lacks to read `kinds`; None if RBAC is not the cause."""
     if (observed := state.observed) is None:
         return None
     is_recorded = observed.source == "watch" and (NODE.name, "") in state.listed  # it lists and watches
@@ -63,7 +63,7 @@ def _kubectl_get_clause(kinds: Iterable[Kind]) -> str:
 
 
 def describe_unread_kinds(state: State, kinds: Sequence[Kind]) -> str:
-    """Describe which `kinds` are missing and how to save them, or name an unparsable ResourceSlice."""
+    """Describe which kinds ganger did not read and how to supply them, and any unparsable ResourceSlice."""
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
     sentences = [f"ganger does not understand ResourceSlice {first_few(slices)}"] if slices else []

@@ -23,16 +23,17 @@ _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that f
 
 
 class UnreadNodes(NamedTuple):
-    """A clause that names the Nodes that were not read, and whether those are all Nodes."""
+    """A message about Nodes that are missing from ganger's input, and whether all Nodes are missing."""
 
     text: str
     all_of_them: bool
 
 
 def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
-    """The Nodes that were not read; None if nothing shows that there are any.
+    """Describe the Nodes that are missing from ganger's input; None if there is no sign of any.
 
-    A list has all Nodes or none: a Pod in it that runs on another Node has outlived that one.
+    A snapshot is assumed to have all Nodes or none: if one of its Pods names another Node, that Node was
+    deleted.
     """
     if not state.node_records and not any(
         cluster.log.events_of_type(NodeAdded.__name__, until=state.position, limit=1)
@@ -53,7 +54,10 @@ def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
 
 
 def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
-    """Return whether Pods were read, so that a missing Pod does not exist. A file must contain one."""
+    """Return whether ganger read the Pods, so that a Pod that it does not know really does not exist.
+
+    A dump file counts only if it contains at least one Pod.
+    """
     if state.observed is None or state.pods or readable_namespaces(state):
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
@@ -62,7 +66,7 @@ def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
 
 
 def was_ever_in_log(cluster: Cluster, state: State, subject: str) -> bool:
-    """Whether the log has ever had the Node or group `subject`, such as `Node/n1`, and not only its Pods."""
+    """Return whether a Node or group was ever recorded in the log, not merely mentioned by its Pods."""
     kind = subject.partition("/")[0]
     own = f"{kind}Added", f"{kind}Deleted"  # the first may be pruned
     return any(event.type in own for event in cluster.log.history(subject, until=state.position))
@@ -71,7 +75,7 @@ def was_ever_in_log(cluster: Cluster, state: State, subject: str) -> bool:
 def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
     """The names of Nodes that Pods are on, and that are known to exist no longer.
 
-    A user's file is no proof: it may have only the Nodes with some label.
+    Absence from a user's dump file is no proof, since the dump may be filtered by label.
     """
     missing = _missing_nodes_with_pods(state)
     if not state.node_records:
@@ -93,7 +97,8 @@ def _is_node_unparsable(cluster: Cluster, state: State, node: str) -> bool:
 def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
     """The names of Nodes that Pods run on, and that the log has never had.
 
-    A Pod can name a Node that does not exist. So after a list of all Nodes, only unreadable ones count.
+    A Pod can name a Node that does not exist. So if all Nodes were listed, only those that could not be
+    parsed count.
     """
     is_listed = (NODE.name, "") in state.listed
     for name in _missing_nodes_with_pods(state):

@@ -23,10 +23,11 @@ _CHUNK_BYTES = 1 << 20
 
 @contextmanager
 def rereadable_path(file: Path, *, folders: bool = False) -> Iterator[Path]:
-    """A path at which the content of `file` can be read several times: a pipe is copied first.
+    """Yield a path from which `file` can be read repeatedly; a pipe is first copied to a temporary file.
 
-    Errors in the file become CannotDo with its name. So does a folder, unless `folders` are allowed.
-    They are for what `-f` takes, so a pipe then has the limit of a dump. A backup can have any length.
+    Errors in the file's content become CannotDo with its name. A folder raises CannotDo unless `folders` is
+    set. That flag is for the inputs of `-f`, so it also limits a pipe to the maximum size of a dump; backups
+    have no limit.
     """
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
@@ -77,7 +78,7 @@ def first_line_of(path: Path) -> bytes:
         return source.readline(1024)
 
 
-def require_empty_stream(settings: Settings) -> None:
+def require_empty_cluster_log(settings: Settings) -> None:
     """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
     from ganger.cli.open_cluster import open_configured_store
     from ganger.store.errors import StoreMissing, StreamNotEmpty
@@ -99,7 +100,7 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
 
     log = ArchivedLog(path)
     log.beginning()  # first of all, whether it is a log
-    require_empty_stream(settings)
+    require_empty_cluster_log(settings)
     with progress_bar("checking") as bar:
         validate_log(log, bar)
     with (

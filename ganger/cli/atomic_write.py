@@ -14,12 +14,11 @@ from ganger.store.location import is_sqlite_file
 
 @contextmanager
 def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
-    """The path of a temporary file in the folder of `file`, which replaces `file` once it is complete and on
-    disk.
+    """Yield a temporary path to write to; on success it is synced to disk and replaces `file`.
 
-    Only the owner can read a `private` file. For a link, the file to which it leads is replaced. A device or
-    a pipe is not replaced: the path is then `file` itself. Raises CannotDo if `file` is a folder, a database,
-    or being written by another process, and OSError with its name.
+    If `private` is set, only the owner can read the file. For a symlink, its target is replaced. A device or
+    pipe is written directly. Raises CannotDo if `file` is a folder, a database, or being written by another
+    process, and OSError with the file's name.
     """
     if file.is_dir():
         raise CannotDo(f"{file} is a folder: give the name of a file")
@@ -62,7 +61,7 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
 
 
 def _open_with_exclusive_lock(part: Path) -> int:
-    """The descriptor of the temporary file `part`, locked against other processes.
+    """Open or create a temporary file, lock it against other processes, and return its descriptor.
 
     The file may be there from a process that was killed. Raises BlockingIOError if another process has the
     lock.

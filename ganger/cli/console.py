@@ -53,7 +53,7 @@ _COLLECTED_NOTES: ContextVar[list[str] | None] = ContextVar("notes", default=Non
 
 
 class Screen(NamedTuple):
-    """The output's width in columns. `is_pipe`: neither a terminal nor `COLUMNS` gave it."""
+    """The output's width in columns. `is_pipe` is set if there is no terminal and `COLUMNS` is unset."""
 
     width: int
     is_pipe: bool = False
@@ -63,7 +63,7 @@ PIPE: Final = Screen(100, is_pipe=True)
 
 
 def current_screen(stream: TextIO | None = None) -> Screen:
-    """Return the screen of `stream` or standard output: by `COLUMNS`, else by its terminal, else `PIPE`."""
+    """Return the width of `stream` or stdout: from `COLUMNS`, else the terminal, else a default."""
     stream = stream or sys.stdout
     try:
         width = int(os.environ.get("COLUMNS", ""))
@@ -79,7 +79,7 @@ def escape_to_one_line(text: str) -> str:
 
 
 def print_note(text: str) -> None:
-    """Print a note to standard error, unless notes are collected."""
+    """Print a message to standard error; inside `collect_notes`, add it to the list instead."""
     if (collected := _COLLECTED_NOTES.get()) is not None:
         collected.append(text)
         return
@@ -89,7 +89,7 @@ def print_note(text: str) -> None:
 
 
 def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
-    """Return `line` wrapped for `stream`, with `lead` before each part. A pipe gets it whole."""
+    """Wrap a line to the terminal's width, each part prefixed with `lead`. Do not wrap for a pipe."""
     screen, words = current_screen(stream), line.lstrip(" ")
     if screen.is_pipe or len(lead + line) <= screen.width:
         return lead + line
@@ -119,12 +119,12 @@ def staleness_notes(gaps: "Sequence[str] | UnsetType") -> list[str]:
 
 
 def warn(text: str) -> None:
-    """Print a warning of admission, as kubectl does."""
+    """Print `Warning: <text>` to standard error, as kubectl does."""
     print_note(f"Warning: {text}")
 
 
 class _NoteHandler(logging.Handler):
-    """Prints log records as notes, except those with an exception, which has its own error line."""
+    """Prints log records to standard error. Skips those with an exception, which is printed elsewhere."""
 
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info is None:
@@ -191,7 +191,7 @@ def print_json_or_yaml(value: Any, output: str) -> None:
 
 
 def align_columns(rows: Sequence[Sequence[str]], *, gap: str = COLUMN_GAP) -> list[str]:
-    """`rows` as lines with aligned columns; an empty cell gets `<none>`."""
+    """Format table rows as lines with aligned columns; an empty cell shows `<none>`."""
     filled = [[escape_to_one_line(cell) or "<none>" for cell in row] for row in rows]
     widths = [max(map(len, column)) for column in zip(*filled, strict=True)]
     return [
@@ -214,7 +214,7 @@ class ProgressBar:
 
 @contextmanager
 def progress_bar(title: str) -> Iterator[ProgressBar]:
-    """A progress bar on standard error; nothing if that is not a terminal, or if notes are collected."""
+    """Yield a progress bar on standard error. It is hidden without a terminal, or in `collect_notes`."""
     if _COLLECTED_NOTES.get() is not None or not is_terminal(sys.stderr):
         yield ProgressBar(title, None)
         return

@@ -12,7 +12,7 @@ class CannotDo(GangerError):
 
 
 class FromServer(GangerError):
-    """A refusal by a server, in kubectl's words; `reason` is that of its Status."""
+    """An error response from a server, worded as kubectl does; `reason` is its `Status.reason`."""
 
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(f"Error from server ({reason}): {message}")

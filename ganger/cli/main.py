@@ -16,10 +16,10 @@ from click.shell_completion import CompletionItem
 from ganger.cli.errors import FromServer, format_os_error, format_usage_error
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.cli.source.flags import (
-    is_plugin_only_option,
+    add_kubectl_flags,
+    add_store_options,
+    is_kubectl_plugin_flag,
     normalize_boolean_flags,
-    with_kubectl_flags,
-    with_store_options,
 )
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
@@ -97,7 +97,7 @@ class LazyCommands(click.Group):
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
         # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
         is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"
-        return with_store_options(cmd_name, with_kubectl_flags(command) if is_plugin else command)
+        return add_store_options(cmd_name, add_kubectl_flags(command) if is_plugin else command)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -183,23 +183,23 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
         error.show()
         return EXIT_ERROR
     except click.ClickException as error:
-        return _print_error_for_exit_code(f"error: {_usage_error_with_help_hint(error)}")
+        return _report_error_and_get_code(f"error: {_usage_error_with_help_hint(error)}")
     except FromServer as error:
-        return _print_error_for_exit_code(str(error))
+        return _report_error_and_get_code(str(error))
     except GangerError as error:
-        return _print_error_for_exit_code(f"error: {error}")
+        return _report_error_and_get_code(f"error: {error}")
     except OSError as error:
-        return _print_error_for_exit_code(f"error: {format_os_error(error)}")
+        return _report_error_and_get_code(f"error: {format_os_error(error)}")
     except MemoryError as error:
         error.__traceback__ = None  # its frames retain the memory that is needed to print the line
-        return _print_error_for_exit_code(
+        return _report_error_and_get_code(
             "error: out of memory: the input is too large for this machine, container or ulimit"
         )
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise
         kind = type(error).__name__
-        return _print_error_for_exit_code(
+        return _report_error_and_get_code(
             f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)"
         )
 
@@ -225,7 +225,7 @@ def main(program: str = "ganger") -> None:
 
 
 def _reopen_closed_streams() -> None:
-    """Open standard streams that the caller has closed (`>&-`), or the next file would get their number."""
+    """Point closed standard streams (`>&-`) at /dev/null, so that no file gets their descriptors."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
@@ -243,13 +243,13 @@ def _usage_error_with_help_hint(error: click.ClickException) -> str:
     if (
         context
         and isinstance(error, click.NoSuchOption)
-        and is_plugin_only_option(error.option_name, context.command)
+        and is_kubectl_plugin_flag(error.option_name, context.command)
     ):
         return f"no such option {error.option_name!r} here: give kubectl's flags to `kubectl ganger`"
     return message if context is None else f"{message} (see `{context.command_path} --help`)"
 
 
-def _print_error_for_exit_code(line: str) -> int:
+def _report_error_and_get_code(line: str) -> int:
     print(replace_unsafe_characters(_join_into_one_line(line.splitlines())), file=sys.stderr)
     return EXIT_ERROR
 

@@ -64,7 +64,7 @@ class Manifests(Sequence[dict[str, Any]]):
         return "" if self._reached is None else self._reached.location
 
     def refused_manifest_location(self, refusal: Refused) -> str:
-        """Return the location of the only manifest that `refusal` names, else of the last one read."""
+        """Return the file and line of the rejected manifest; if unclear, of the last one read."""
         named = [each for each in self.documents if _is_named_in_refusal(each.value, refusal)]
         return named[0].location if len(named) == 1 else self.last_read_location
 
@@ -86,13 +86,13 @@ def read_manifests(
     if_saved_cluster: str = "",
     through: Callable[[Document], Document] = lambda document: document,
 ) -> Manifests:
-    """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
-    input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
-    its Pods. A manifest for which `also` is true stays as it is. `if_saved_cluster` ends a warning for each
-    path that looks like one. Each document first passes `through`, also if it is skipped.
+    """Read manifests from files, folders (in name order) or `-`, and expand each job to its Pods.
 
-    Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
-    line and column for malformed files.
+    Kinds that do not affect scheduling are skipped and counted in a note. The callback `through` transforms
+    every document first; the predicate `also` selects manifests to return as they are. If `if_saved_cluster`
+    is set, a path that looks like a cluster dump gets a warning with that hint.
+
+    Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
     documents: list[Document] = []
     left_out: list[dict[str, Any]] = []
@@ -119,7 +119,7 @@ def read_manifests(
 
 
 def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
-    """Whether these are Nodes with their Pods, or several objects besides Nodes that a server has written."""
+    """Whether the objects look like a cluster dump: Nodes with bound Pods, or several objects with UIDs."""
 
     def has_field(manifest: Any, part: str, field: str) -> bool:
         return isinstance(manifest.get(part), dict) and field in manifest[part]
@@ -153,7 +153,7 @@ def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
 
 
 def read_configuration(path: str | PastedText) -> Manifests:
-    """The one document in a file, or on standard input. Raises CannotDo if there are more, or none."""
+    """Read a configuration file or standard input. Raises CannotDo unless it has exactly one document."""
     documents = list(_documents_in(path, recursive=False))
     if not documents:
         raise CannotDo(f"no objects found in {path}")
@@ -172,7 +172,7 @@ def add_location_to_errors(manifests: Manifests) -> Iterator[None]:
         raise CannotDo(f"{manifests.refused_manifest_location(refusal)}: {refusal}") from refusal
 
 
-def _path_or_stream_and_name(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
+def _resolve_manifest_source(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
     if isinstance(path, PastedText):
         return BytesIO(path.text.encode()), path.name
     if path == STANDARD_INPUT:
@@ -183,7 +183,7 @@ def _path_or_stream_and_name(path: str | PastedText) -> tuple[Path | BinaryIO, s
 
 
 def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Document]:
-    source, name = _path_or_stream_and_name(path)
+    source, name = _resolve_manifest_source(path)
     try:
         saved = read_saved_files(source, name, recursive=recursive)
     except BadArchive as error:

@@ -28,7 +28,7 @@ STORE_MOMENT_PATTERN = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
 
 
 class MomentParam(click.ParamType):
-    """A moment as an option's value. A local time becomes RFC 3339, and a note shows the result."""
+    """An option for a log position, time or age. A local time is converted to RFC 3339 and echoed."""
 
     name = "MOMENT"
     may_be_future = False
@@ -73,9 +73,10 @@ class RetentionParam(click.ParamType):
 def parse_moment_option(
     cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> "Moment | None":
-    """Resolve `text` to a log position and time; None for None. `may_precede` allows times before the log.
+    """Resolve an option's text to a log position and time; None if the option was not given.
 
-    Raises Expired for a moment outside of the log, and a usage error for other texts.
+    Raises a usage error for invalid text, and Expired for a time that the log does not cover. `may_precede`
+    allows times before the log begins.
     """
     if text is None:
         return None
@@ -83,7 +84,7 @@ def parse_moment_option(
     from ganger.worker.listed_cluster import ListedCluster
 
     try:
-        with _as_usage_error(text, option):
+        with _reraise_as_usage_error(text, option):
             return moments.resolve_moment(cluster, text, may_precede=may_precede)
     except Expired as error:
         if not isinstance(cluster, ListedCluster):
@@ -93,18 +94,15 @@ def parse_moment_option(
 
 
 def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int | None:
-    """The time in `text`, in microseconds.
-
-    It may be outside of the log. Otherwise as `parse_moment_option`.
-    """
+    """Like `parse_moment_option`, but return only the time in microseconds, even outside the log."""
     from ganger.history.times import moments
 
-    with _as_usage_error(text, option):
+    with _reraise_as_usage_error(text, option):
         return None if text is None else moments.parse_time_us(cluster, text)
 
 
 @contextmanager
-def _as_usage_error(text: str | None, option: str) -> Iterator[None]:
+def _reraise_as_usage_error(text: str | None, option: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:

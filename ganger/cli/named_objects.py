@@ -18,9 +18,10 @@ if TYPE_CHECKING:
 def find_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
-    """Return the object that `words` name, as of `position`. A note names it if `words` are inexact.
+    """Return the kind and key of the object that the user named, as of the log `position`.
 
-    It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
+    Prints the full name after an inexact match. Searches other namespaces too, unless the name includes one
+    or `only` is set.
     """
     from ganger.history.lookup.find import key_with_namespace_fallback
     from ganger.history.lookup.made_by import find_gangs_and_pods_of_job
@@ -38,10 +39,10 @@ def find_object(
             print_note(f"{name} is {kind.singular}/{key}")
         return kind, key
     if parts.kind is None:
-        return _note_and_return_first_match(
+        return _pick_and_print_first_match(
             cluster, state, name, find_by_partial_name(cluster, state, name, namespace, only=only)
         )
-    return _note_and_return_first_match(
+    return _pick_and_print_first_match(
         cluster,
         state,
         name,
@@ -52,7 +53,7 @@ def find_object(
 def find_job_or_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
-    """Return the job that `words` name, or else an object as `find_object_or_its_gang` finds it."""
+    """Resolve the name that the user typed to a job, or else to the kind and key of another object."""
     from ganger.history.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
@@ -64,21 +65,21 @@ def find_job_or_object(
     finder = JobFinder(cluster, state, namespace, only=only)
     match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
     if not isinstance(match, Ref):
-        return _note_and_return_first_match(cluster, state, name, match)
+        return _pick_and_print_first_match(cluster, state, name, match)
     if parts.kind is None or match.key != f"{namespace}/{name}":
         print_note(f"{name} is {match.kind.lower()}/{match.key}")
     if cluster.is_observed:
-        _note_preempted_pods(cluster, state, match.name, match.namespace)
+        _print_last_preemption(cluster, state, match.name, match.namespace)
     return match
 
 
 def split_name_if_job_kind(words: tuple[str, ...]) -> NameParts | None:
-    """Return the kind, namespace and name in `words` if the kind is that of a job; else None."""
+    """Split a typed name into kind, namespace and name; None unless its kind is a kind of job."""
     parts = split_name(words)
     return parts if parts.kind is not None and _find_non_job_kind(parts.kind) is None else None
 
 
-def _note_and_return_first_match(
+def _pick_and_print_first_match(
     cluster: "Cluster", state: "State", name: str, matches: "Sequence[FoundObject]"
 ) -> tuple[Kind, str]:
     first, *others = matches
@@ -86,11 +87,11 @@ def _note_and_return_first_match(
     verb = "has made" if first.asked else "is"
     print_note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
-        _note_preempted_pods(cluster, state, name, first.key.partition("/")[0])
+        _print_last_preemption(cluster, state, name, first.key.partition("/")[0])
     return first.kind, first.key
 
 
-def _note_preempted_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
+def _print_last_preemption(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
     from ganger.history.observed_preemptions import last_preemption_of_deleted_pods
 
     if (lost := last_preemption_of_deleted_pods(cluster, state, job, namespace)) is not None:
@@ -114,8 +115,8 @@ def find_object_or_its_gang(
     return POD_GROUP, gangs[0]
 
 
-def require_existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
-    """Return the kind and key of each target. Raises NotFound, naming namespaces that have that name."""
+def require_objects_exist(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
+    """Return each target's kind and key. Raises NotFound, with a hint if it is in another namespace."""
     from ganger.history.lookup.find import not_found_with_hint
 
     found = [(target.kind, target.key) for target in targets]
@@ -126,8 +127,7 @@ def require_existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list
 
 
 def _find_non_job_kind(name: str) -> Kind | None:
-    """The kind that `name` means, None for a workload. As kubectl prints them, gangs of other systems have
-    names such as `podgroup.scheduling.volcano.sh`."""
+    """Return the Kind for a name such as `pod` or `podgroup.scheduling.volcano.sh`; None for job kinds."""
     if "." not in name:
         return find_kind(name)
     from ganger.domain.workloads.gang_systems.registry import adapter_for_kind

@@ -39,7 +39,7 @@ _SMALL_FILE_BYTES = 1 << 20
 def open_saved_or_running_cluster(
     observed: ObservedCluster, declarations: Sequence[JobKind] | None = None
 ) -> Iterator[Cluster]:
-    """Open the saved or running cluster that `observed` names, and print notes on what was read."""
+    """Read a cluster from files or an API server, print a summary of what was read, and yield it."""
     with ExitStack() as opened:
         paths = _rereadable_paths(observed, opened)
         exported = next(
@@ -80,7 +80,7 @@ def _cluster_from_sources(
     declarations: Sequence[JobKind],
     opened: ExitStack,
 ) -> Cluster:
-    """Read the sources into a temporary cluster. On return, only the cluster stays in memory."""
+    """Read files or an API server into a temporary cluster. The raw objects are freed on return."""
     with (
         progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar("", None)) as bar,
         _gc_disabled(),
@@ -126,9 +126,9 @@ def _gc_disabled() -> Iterator[None]:
 def open_cluster_for_diff(
     first: ObservedCluster, second: ObservedCluster, declarations: Sequence[JobKind]
 ) -> Iterator[tuple[Cluster, LogMoment, LogMoment]]:
-    """Yield a cluster whose log goes from `first` to `second`, and the moments of both.
+    """Load two cluster snapshots into one temporary log; yield the cluster and each snapshot's position.
 
-    Raises CannotDo if one of them is not a list.
+    Raises CannotDo if an input is a log of changes instead of a snapshot.
     """
     clock = VirtualClock(0)
     with _temporary_cluster(clock) as cluster, ExitStack() as files:
@@ -163,7 +163,7 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
 
 
 def _temporary_store(opened: ExitStack) -> "Store":
-    """An empty store, which is deleted when `opened` closes."""
+    """Create an empty store, which is deleted when the ExitStack `opened` closes."""
     from ganger.store.engine import open_store  # SQLAlchemy, which most questions about a list do not need
 
     path = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "observed.db")
@@ -183,7 +183,7 @@ def _open_snapshot_sources(
 def open_sources(
     observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: ReadTally
 ) -> list[ObservationSource]:
-    """Open the files or the API server of `observed`. They are closed with `opened`."""
+    """Open the cluster's saved files, or else its API server. The ExitStack `opened` closes them."""
     if not observed.files:
         from ganger.sources.api_server.opening import open_live_cluster_source
 
@@ -216,9 +216,9 @@ def print_read_summary(
     log: bool = False,
     of: ClusterObserved | None = None,
 ) -> None:
-    """Print notes: the counts of what was read, what is `missing`, and what was not understood.
+    """Print how many objects were read and as of when, what data is missing, and what failed to parse.
 
-    An answer can be about an earlier time of a `log`, so the line says that it ends `now`.
+    With `log`, the input has a history, so `now` is printed as the time at which it ends.
     """
     skipped = f"; skipped: {format_kind_counts(tally.skipped)}" if tally.skipped else ""
     moment = "the log ends at" if log else "the cluster as of"

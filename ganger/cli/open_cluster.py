@@ -36,7 +36,7 @@ def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterat
 
 @contextmanager
 def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
-    """The log of a cluster that has events, without its State. Raises as `open_stored_cluster`."""
+    """Open a stored cluster's event log without building its State. Raises like `open_stored_cluster`."""
     with open_configured_store(settings, create=False, writable=writable) as store:
         log = EventLog(store, settings.cluster)
         if log.head().position == 0:
@@ -84,7 +84,7 @@ def open_configured_store(
 ) -> Iterator[Store]:
     """Open the store; `create` makes a missing one. Read-only without `create` or `writable`.
 
-    Raises StoreError, and CannotDo if the question is about an observed cluster.
+    Raises StoreError, and CannotDo if the command was pointed at files or a live cluster instead of a store.
     """
     if settings.observed is not None:
         raise CannotDo("this command needs a store, not your cluster: use `ganger`, or name one with --store")
@@ -96,7 +96,7 @@ def open_configured_store(
 
 
 def may_write_caches(settings: Settings) -> bool:
-    """Whether a read command may open the store to write caches, without upgrading its tables."""
+    """Whether the store is writable and needs no schema upgrade, so that a query may cache data in it."""
     try:
         return settings.observed is None and is_current_and_writable(settings.store)
     except StoreError:  # opening it for reading reports the error
@@ -104,7 +104,7 @@ def may_write_caches(settings: Settings) -> bool:
 
 
 def save_snapshots_or_warn(store: Store, names: Iterable[str]) -> None:
-    """Save the snapshots that these clusters lack. They are a cache, so a failure is only a note."""
+    """Save the missing state snapshots of the named clusters. They are a cache, so a failure only warns."""
     for name in names:
         try:
             save_missing_snapshots(EventLog(store, name))

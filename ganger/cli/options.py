@@ -25,7 +25,7 @@ Decorator = Callable[[Command], Command]
 
 
 class KindParam(click.ParamType):
-    """A kind by any of its names, or `KIND/NAME`."""
+    """An argument that is a resource kind (singular, plural or short name) or `KIND/NAME`."""
 
     name = "KIND"
 
@@ -38,7 +38,7 @@ class KindParam(click.ParamType):
 
 
 class MomentOrFileParam(MomentParam):
-    """A moment, or the path of an existing file with a list of a cluster's objects."""
+    """An option for a log position, time or age, or for the path of a cluster dump."""
 
     name = "MOMENT|FILE"
 
@@ -98,7 +98,7 @@ class NamespaceParam(click.ParamType):
 
 
 class WholeNumber(click.IntRange):
-    """A whole number of 64 bits, as in the API."""
+    """An integer option with a range, by default limited to the API's 64 bits."""
 
     name = "whole number"
 
@@ -169,7 +169,7 @@ kinds_option: Decorator = click.option(
 
 
 def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
-    """Add the options that read a saved or running cluster: `names`, `files`, `--context` and so on."""
+    """Return a decorator that adds `--context`, `--kubeconfig`, `--kinds` and an option for dump files."""
 
     def decorate(command: Command) -> Command:
         @wraps(command)
@@ -184,10 +184,10 @@ def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
             overrides = _settings_of(click.get_current_context()).overrides
             asked = ObservedCluster(sources, context, kubeconfig, overrides)
             if asked != ObservedCluster():
-                _set_observed_cluster(asked, options.get("server"))
+                _use_cluster_instead_of_store(asked, options.get("server"))
             if is_option_given("namespace"):
                 _set_observed_namespace(options["namespace"])
-            return command(*args, **_with_context_namespace(options))
+            return command(*args, **_default_to_context_namespace(options))
 
         for option in (
             kinds_option,
@@ -217,7 +217,7 @@ def _reject_file_arguments(words: Iterable[str], option: str) -> None:
             raise click.UsageError(text, click.get_current_context())
 
 
-def _set_observed_cluster(cluster: ObservedCluster, server: object) -> None:
+def _use_cluster_instead_of_store(cluster: ObservedCluster, server: object) -> None:
     """Make the current command read `cluster` instead of the store. Reject conflicting options."""
     context = click.get_current_context()
     if server is not None:
@@ -235,8 +235,8 @@ def _set_observed_namespace(namespace: str) -> None:
         context.obj = replace(_settings_of(context), observed=replace(observed, namespace=namespace))
 
 
-def _with_context_namespace(options: dict[str, Any]) -> dict[str, Any]:
-    """Return `options` with the kubeconfig context's namespace, for a running cluster without `-n`."""
+def _default_to_context_namespace(options: dict[str, Any]) -> dict[str, Any]:
+    """Return `options` with the namespace from the kubeconfig, if a live cluster is read without `-n`."""
     cluster = _settings_of(click.get_current_context()).observed
     is_running = cluster is not None and not cluster.files and options.get("server") is None
     if cluster is None or not is_running or "namespace" not in options or is_option_given("namespace"):

@@ -47,7 +47,7 @@ class _HasSchedulerMetrics(Protocol):
 def run_recorder_thread(
     recorder: RecorderOrScheduler, ending: Shutdown, *, reports: bool = True
 ) -> Iterator[None]:
-    """Run `recorder` in a thread during the context. Its error ends `ending`, and is raised afterwards."""
+    """Run the recorder in a thread during the context. If it fails, request shutdown and raise on exit."""
     ending.working = True
     done = Event()
     with ThreadPoolExecutor(2) as threads:
@@ -91,7 +91,7 @@ def serve_metrics(
 
 
 @contextmanager
-def open_server_runner(
+def prepare_http_server(
     settings: Settings, options: ServerOptions
 ) -> Iterator[Callable[[RecorderOrScheduler], int]]:
     """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
@@ -132,7 +132,7 @@ def _scheduler_metrics_or_none(follower: RecorderOrScheduler) -> SchedulerMetric
 
 
 def _print_progress_loop(progress: RecorderProgress, done: Event) -> None:
-    """Print a line every few seconds until the first lists are read, then one a minute."""
+    """Print the recorder's progress every few seconds during the initial listing, then once a minute."""
     before, since, every_s = progress.figures(), time.monotonic(), PROGRESS_EVERY_S
     while not done.wait(every_s):
         figures, now = progress.figures(), time.monotonic()

@@ -20,7 +20,7 @@ class _CodebookFile(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass(frozen=True)
 class Codebook:
-    """The pseudonym for each part of a name; saved at `path`, unless that is None."""
+    """The mapping from parts of real names to pseudonyms, and the key file that stores it, if any."""
 
     path: Path | None
     codes: Mapping[str, str]
@@ -31,7 +31,7 @@ class Codebook:
 
     @classmethod
     def read(cls, path: Path) -> "Codebook":
-        """Read the file at `path`; empty if there is none. Raises CannotDo for another kind of file."""
+        """Read the key file; return an empty Codebook if it is missing. Raises CannotDo if invalid."""
         try:
             content = path.read_bytes()
         except FileNotFoundError:

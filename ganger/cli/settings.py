@@ -32,9 +32,9 @@ class ObservedCluster:
 
 @dataclass(frozen=True)
 class Settings:
-    """A store (SQLAlchemy URL or path of an SQLite file), and a cluster in it.
+    """The global options: a store (SQLAlchemy URL or SQLite path) and the name of a cluster in it.
 
-    With `observed` the command reads a cluster that another scheduler runs instead.
+    If `observed` is set, the command reads saved files or a live cluster instead of the store.
     """
 
     store: str

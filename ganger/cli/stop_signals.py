@@ -36,7 +36,7 @@ class Shutdown:
         return not self._ends.empty()
 
     def wait(self) -> None:
-        """Wait for the end of the work. Raises the error that ended it, and Exit after a signal."""
+        """Block until shutdown. Raises the error passed to `request`, or click's Exit after a signal."""
         end = self._wait_for_signal_or_request()
         if isinstance(end, Exception):
             raise end

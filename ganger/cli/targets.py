@@ -23,7 +23,7 @@ class NamedObject(NamedTuple):
 
 
 class NameQuery(NamedTuple):
-    """A job's or object's name as typed. It is searched in `namespace` first, or there `only`."""
+    """A name as the user typed it, and the namespace to search first; `only` excludes all others."""
 
     words: tuple[str, ...]
     namespace: str
@@ -31,7 +31,7 @@ class NameQuery(NamedTuple):
 
 
 class PeriodQuery(NamedTuple):
-    """A time range as the user typed it; None is no limit. `uid` selects one object of a reused name."""
+    """A time range as typed; None is unbounded. `uid` picks one of several objects that had the same name."""
 
     since: str | None = None
     until: str | None = None
@@ -47,7 +47,7 @@ class NameParts(NamedTuple):
 
 
 def split_name(words: tuple[str, ...]) -> NameParts:
-    """The parts of `NAME`, `KIND/NAME`, `KIND/NAMESPACE/NAME`, or of these with a space after the kind."""
+    """Parse `NAME`, `KIND/NAME` or `KIND/NAMESPACE/NAME`. A space may replace the slash after the kind."""
     parts = "/".join(words).split("/")
     if len(parts) == 1 and parts[0] and find_kind(parts[0]) is None:
         return NameParts(None, None, parts[0])
@@ -63,7 +63,7 @@ def is_single_name(words: tuple[str, ...]) -> bool:
 
 
 def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:
-    """The object in `KIND NAME` or `KIND/NAME`. Raises NotFound for an unknown kind."""
+    """Parse exactly one `KIND NAME` or `KIND/NAME`. Raises NotFound for an unknown kind."""
     targets = parse_named_targets(words, namespace)
     if len(targets) != 1:
         raise _usage_error("give one object: KIND NAME or KIND/NAME")
@@ -118,10 +118,10 @@ def _usage_error(text: str) -> click.UsageError:
     return click.UsageError(text, click.get_current_context(silent=True))
 
 
-def with_target_kind_and_namespace(
+def scope_cluster_read_to_target(
     words: tuple[str, ...], observed: ObservedCluster
 ) -> tuple[tuple[str, ...], ObservedCluster]:
-    """Return `words` with their kind's full name, and `observed` set to read that kind and namespace."""
+    """Return the typed name with its kind in full, and read settings that cover its kind and namespace."""
     words = _expand_short_kind(words, observed)
     name = split_name(words)
     if name.namespace and not observed.files:  # it may be the only namespace that the user can read

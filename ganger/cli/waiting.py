@@ -43,7 +43,7 @@ class WhyPoller:
     deadline: float | None
 
     def ask(self, known: Hashable) -> _Answer:
-        """Run `why` once. Search for remedies only if the cause is not the `known` one."""
+        """Run `why` once. Search for remedies only if the cause has changed since the last poll."""
         with collect_notes() as notes, open_question_backend(self.settings, self.server) as questions:
             explanation, _ = questions.why(self.target, at=None, level=min(self.level, 1), deadline=0.0)
             if self.level and _cause_comparison_key(explanation) != known:
@@ -53,9 +53,9 @@ class WhyPoller:
 
 
 def wait_for_start(question: WhyPoller, timeout_s: float, show: Callable[[Explanation], None]) -> int:
-    """Poll until the job starts, is stuck or times out; `show` each new cause. Return the exit code.
+    """Poll until the job starts, is stuck or times out, reporting each new cause. Return the exit code.
 
-    Raises as `why` for the first question, and CannotDo if later ones stay without an answer.
+    Errors of the first poll are raised as they are. Later polls are retried, and then raise CannotDo.
     """
     began = time.monotonic()
     end, since, took = began + timeout_s, began, 0.0
@@ -82,7 +82,7 @@ def wait_for_start(question: WhyPoller, timeout_s: float, show: Callable[[Explan
             return 1
         before, took = took, now - began  # one slow answer, such as the first, makes no long pause
         time.sleep(min(max(POLL_INTERVAL_S, _POLL_DELAY_FACTOR * min(before, took)), end - now))
-        began, answer = _ask_with_retries(
+        began, answer = _poll_why_with_retries(
             question, last_cause, end, spare_s=ANSWER_TIMEOUT_S / 3 + _POLL_DELAY_FACTOR * took
         )
 
@@ -98,15 +98,18 @@ def _is_waiting_useless(answer: Explanation) -> bool:
     return answer.outlook in (Outlook.STUCK, Outlook.IDLE) and not (is_due_later or answer.not_watched)
 
 
-def _ask_with_retries(
+def _poll_why_with_retries(
     question: WhyPoller, last_cause: Hashable, end: float, *, spare_s: float
 ) -> tuple[float, _Answer]:
-    """Return when the question was sent, and its answer, which may come `spare_s` after the time limit."""
+    """Poll `why`, retrying on errors; return the start time of the successful try, and its answer.
+
+    The answer may arrive up to `spare_s` seconds after the time limit.
+    """
     last, has_warned = min(time.monotonic() + ANSWER_TIMEOUT_S, end), False
     while True:
         began = time.monotonic()
         try:
-            return began, _ask_in_background(question, last_cause).result(max(last - began, 0) + spare_s)
+            return began, _poll_why_in_thread(question, last_cause).result(max(last - began, 0) + spare_s)
         except (GangerError, OSError) as error:
             problem = str(error) or "the cluster does not answer"
             if time.monotonic() + POLL_INTERVAL_S >= last:
@@ -117,8 +120,8 @@ def _ask_with_retries(
         time.sleep(POLL_INTERVAL_S)
 
 
-def _ask_in_background(question: WhyPoller, last_cause: Hashable) -> Future[_Answer]:
-    """Ask in a daemon thread, so that a connection that hangs cannot delay the exit."""
+def _poll_why_in_thread(question: WhyPoller, last_cause: Hashable) -> Future[_Answer]:
+    """Run one `why` query in a daemon thread, so that a hung connection cannot delay the exit."""
     answer: Future[_Answer] = Future()
 
     def ask() -> None:

@@ -47,7 +47,7 @@ def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
 
 @cache
 def _wrapping_console() -> "Console":
-    """Return the console that rich asks for to wrap a text. Nothing is printed to it."""
+    """Return a dummy console, which rich requires for wrapping text. Nothing is printed to it."""
     from rich.console import Console
 
     return Console(width=1, height=1)

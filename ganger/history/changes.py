@@ -39,7 +39,7 @@ class ObjectVersions:
 
 @dataclass(frozen=True)
 class CapturedObject:
-    """A copy of an object's record in the State, with its computed counts."""
+    """A snapshot of one object's internal record, with its computed counts if it is a PodDisruptionBudget."""
 
     record: Visible
     count: BudgetCounts | None
@@ -58,9 +58,9 @@ class RecordChange:
 
 
 class ChangeReader:
-    """Reads the log of `cluster` after `position`, with its own State; for one thread at a time.
+    """Replays a cluster's log from a position, and returns each changed object before and after.
 
-    Raises Expired if the log does not contain these events.
+    Not thread-safe. Raises Expired if the log does not contain the events after that position.
     """
 
     def __init__(self, cluster: Cluster, position: int) -> None:
@@ -72,7 +72,7 @@ class ChangeReader:
         return self._state.position
 
     def read(self, most: int) -> list[ObjectVersions]:
-        """Return the object changes of the next events, at most `most` events, in order."""
+        """Advance by up to `most` log events, and return the object changes they caused, in order."""
         steps = [
             step
             for each in self._cluster.log.read(self.position, self.position + most)
@@ -148,7 +148,7 @@ def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
 
 
 def _pods_of_incomplete_group_tree(state: State, kind: str, key: str, at: int) -> Iterator[str]:
-    """The Pods below a group that have reported that their tree is incomplete."""
+    """Yield the pending Pods under a group whose condition says that their hierarchy is incomplete."""
     for leaf in state.leaf_group_keys(kind, key):
         entity = state.queue.entities.get(state.forest.root_entity_name(leaf))
         if entity is not None and is_incomplete_condition_due(entity, at):

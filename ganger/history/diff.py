@@ -6,7 +6,7 @@ from ganger.worker.cluster import Cluster
 
 
 def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None = None) -> StateDifference:
-    """The differences between `since` and `until` (None: now). Raises Expired for the future."""
+    """Compare the cluster's state at two times (`until` None: now). Raises Expired for a future time."""
     before = cluster.state_at(since.position)
     if until is not None:
         after, now = cluster.state_at(until.position), until.now

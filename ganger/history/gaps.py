@@ -31,7 +31,7 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
 
 
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
-    """Return notes on the gaps in a period. Ignore the last second: every record ends with a gap."""
+    """Return notes on recording gaps in a period. Skips the last second, as every recording ends in a gap."""
     gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
     notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MAX_GAP_NOTES]]
     if len(gaps) > MAX_GAP_NOTES:
@@ -40,7 +40,7 @@ def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
 
 
 def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
-    """Return a sentence for each recording gap at the time `at`, also that of a killed recorder."""
+    """Describe each recording gap that covers a time, including a recorder that has silently stopped."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
     last = log.last_recorder_commit_time()
@@ -51,7 +51,7 @@ def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
 
 @contextmanager
 def add_gaps_to_not_found(log: EventLog, at: int) -> Iterator[None]:
-    """Add the recording gaps at `at` to a NotFound raised inside: the object may have existed."""
+    """Append any recording gaps to a NotFound raised in the block, since the object may have been missed."""
     try:
         yield
     except NotFound as error:
@@ -60,7 +60,7 @@ def add_gaps_to_not_found(log: EventLog, at: int) -> Iterator[None]:
 
 
 def _merge_overlapping_gaps(gaps: Iterable[LoggedGap]) -> list[LoggedGap]:
-    """Merge gaps that overlap and have the same cause. Kinds break and resume some moments apart."""
+    """Merge overlapping gaps with the same cause, since each kind's watch breaks at its own time."""
     joined: list[LoggedGap] = []
     newest: dict[tuple[str, bool], int] = {}
     for first, gap in gaps:

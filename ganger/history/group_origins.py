@@ -27,18 +27,21 @@ class _Origin(NamedTuple):
 
 
 class GroupOrigins:
-    """Looks up the original kind and the job of groups. It caches, so make one for each answer."""
+    """Looks up the real kind (such as Kueue's Workload) and owning job of groups stored as PodGroups.
+
+    It caches, so create a new one for each query.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._log = cluster.log if cluster.state.observed is not None else None
         self._origins: dict[str, _Origin] = {}
 
     def kind_of(self, subject: str) -> str:
-        """`Workload` for the PodGroup that stands for one. Any other subject has its own kind."""
+        """Return an object's real kind, such as `Workload` for a PodGroup that represents one."""
         return self._cached_origin(subject).kind
 
     def job_of(self, subject: str) -> str:
-        """The job that owns another system's gang; else `subject` itself."""
+        """Return the job that owns a gang of another system, such as Kueue; else `subject` unchanged."""
         return self._cached_origin(subject).job or subject
 
     def replace_kinds_in(

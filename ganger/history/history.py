@@ -79,11 +79,11 @@ def object_history(
     since: int | None = None,
     until: int | None = None,
 ) -> Iterator[HistoryEntry]:
-    """The events about the object after position `after`, at most `limit` entries.
+    """Yield up to `limit` history entries of an object, starting after the log position `after`.
 
-    `since` and `until` are times in microseconds, both included. An object that never existed has no entries.
-    Attempts of its group concern a Pod while it waits as a member. A gap of a record concerns all objects
-    that existed in it, or came with its end.
+    `since` and `until` are inclusive times in microseconds. An object that never existed has no entries. A
+    Pod's history includes its group's scheduling attempts while it was pending. Recording gaps are included
+    if the object existed during them, or appeared right after.
     """
     subject = f"{kind.name}/{key}"
     cluster.refresh_if_empty()
@@ -100,7 +100,7 @@ def object_history(
 def recording_gap_entries(
     cluster: Cluster, subject: str, since: int | None, until: int | None
 ) -> Iterator[HistoryEntry]:
-    """Yield an entry for each gap in the life of `subject` between two times, at the gap's first event."""
+    """Yield a history entry for each recording gap during an object's lifetime, within a time range."""
     first = next(cluster.log.history(subject, limit=1), None)
     if first is None:
         return
@@ -119,9 +119,10 @@ def to_history_entries(
     event_at: Callable[[int], Event],
     cluster: Cluster | None = None,
 ) -> Iterator[HistoryEntry]:
-    """Convert `events` to entries in the history of `subject`. `event_at` reads another event.
+    """Convert stored log events to the history entries of one object.
 
-    A repeated verdict of another scheduler is one entry. Preemptors are looked up in `cluster`.
+    Repeats of the same verdict by another scheduler are dropped. The callback `event_at` reads the event at a
+    log position; `cluster` is used to look up preemptors.
     """
     findings: dict[int, GroupAttempted] = {}
     pods: dict[str, msgspec.Raw] = {}
@@ -158,7 +159,7 @@ def stored_events_of(
     until: int | None = None,
     limit: int | None = None,
 ) -> Iterator[StoredEvent]:
-    """The stored events of an object's history, after `after` up to position `until`, at most `limit`."""
+    """Return up to `limit` raw log events of an object, after position `after` and up to `until`."""
     subject = f"{kind.name}/{key}"
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
         return islice(_group_events_and_root_attempts(log, subject, after=after, until=until), limit)
@@ -167,22 +168,21 @@ def stored_events_of(
     pod_events = list(log.history(subject, until=until))
     attempts = (
         attempt
-        for wait in _pending_periods_in_group(pod_events)
+        for wait in _pod_pending_periods(pod_events)
         for attempt in _group_attempts_while_pending(log, wait, after=after, until=until)
     )
     return islice(heapq.merge((event for event in pod_events if event.position > after), attempts), limit)
 
 
 class _PendingPeriod(NamedTuple):
-    """A time in which a Pod waits as a member of `group`: after position `start`, before `end` (None: it
-    still waits)."""
+    """The range of log positions in which a Pod was pending in a group; `end` is None if it still is."""
 
     group: str
     start: int
     end: int | None
 
 
-def _pending_periods_in_group(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
+def _pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
     wait: _PendingPeriod | None = None
     for stored in pod_events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
@@ -233,8 +233,10 @@ def _group_attempts_while_pending(
 def _group_events_and_root_attempts(
     log: EventLog, subject: str, *, after: int, until: int | None
 ) -> Iterator[StoredEvent]:
-    """The events of a group, and the attempts of its root with the same findings as an earlier one. Such an
-    attempt does not list the groups of the tree again."""
+    """Return a group's events, merged with the repeated scheduling attempts of its root group.
+
+    A repeated attempt only refers to an earlier one, so the log does not index it under each child group.
+    """
     group_events = list(log.history(subject, until=until))
     attempts_by_root: dict[str, set[int]] = {}
     for stored in group_events:
@@ -254,7 +256,7 @@ def _group_events_and_root_attempts(
 def newest_event_of(
     log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
 ) -> StoredEvent | None:
-    """The newest event of the type or types `kind` about `subject`, after `after` up to position `until`."""
+    """Return an object's newest log event of the given types in a range of positions; None if none."""
     kinds = (kind,) if isinstance(kind, str) else kind
     concerning = log.history(subject, after=after, until=until, newest_first=True)
     return next((stored for stored in concerning if stored.type in kinds), None)
@@ -266,7 +268,7 @@ def decode_attempt(stored: StoredEvent) -> GroupAttempted:
 
 
 def decode_attempt_or_advice(stored: StoredEvent) -> GroupAttempted | Advised:
-    """Decode an attempt or an advice. Raises CorruptLog if `stored` is another event."""
+    """Decode a GroupAttempted or Advised event. Raises CorruptLog for any other type."""
     return decode_advice(stored) if stored.type == ADVISED else decode_attempt(stored)
 
 
@@ -277,8 +279,10 @@ def _build_entry(
     findings: dict[int, GroupAttempted],
     pods: dict[str, msgspec.Raw],
 ) -> HistoryEntry:
-    """The entry for `stored`. `findings` caches attempts to which others refer, by position, and `pods` the
-    last manifest of each Pod."""
+    """Build the history entry for a stored event.
+
+    Updates two caches: `findings` (scheduling attempts by position) and `pods` (each Pod's last manifest).
+    """
     envelope = decode_line(stored.line)
     payload = EVENT_READER.decode_event(stored.type, stored.line).payload
     original = None

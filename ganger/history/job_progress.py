@@ -54,7 +54,7 @@ def pod_set_progress_of(state: State, subject: str) -> PodSetProgress | None:
 
 
 def count_pods_by_last_phase(log: EventLog, subject: str, until: int) -> Counter[str]:
-    """The last phases of a Pod, or of the Pods of a PodGroup, up to a position. Deleted Pods count, too."""
+    """Count a PodGroup's Pods (or one Pod) by last known phase at a log position, including deleted Pods."""
     phases: dict[str, str] = {}
     if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):
         return Counter()

@@ -52,7 +52,7 @@ def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) ->
 def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> list[KubeEvent]:
     """The Events of the hour before `now` (microseconds), up to position `until`.
 
-    The cost depends on the events since the last full hour before that, and on the size of the cluster, not
+    The cost depends on the log events of the last one to two hours, and on the size of the cluster, not
     on the length of the log.
     """
     head = cluster.log.head().position if until is None else until
@@ -153,7 +153,7 @@ def _object_reference(kind: str, key: str, uid: str, revision: int) -> dict[str,
 
 
 def _read_preemptor_from_log(cluster: Cluster, subject: str, position: int) -> Preemptor:
-    """The entity that preempts as `subject` at `position`, found by reading backwards from there."""
+    """Return a preemptor's UID, nominated node and attempt, by reading the log backwards from `position`."""
     node, attempt, key = None, 0, subject.partition("/")[2]
     for event in _decode_events(cluster.log.history(subject, until=position, newest_first=True)):
         match event.payload:

@@ -19,7 +19,7 @@ _PARENT = b"parentCompositePodGroupName"
 
 @dataclass(eq=False)
 class ObjectLife:
-    """The events of one object, up to its `deletion` and the end of its Pods.
+    """The log events of one object (one UID), from its creation until it and its Pods are gone.
 
     `uid` and `created`, a time in microseconds, are None if the log does not have the object itself.
     """
@@ -31,10 +31,10 @@ class ObjectLife:
 
 
 def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:
-    """Split the events of a name into one ObjectLife for each object that had it, oldest first.
+    """Split the events of a reused name into one ObjectLife for each object that had it, oldest first.
 
-    After a deletion, the next creation begins a life. That can be the creation of a Pod, which may be older
-    than its group. The end of a Pod belongs to the life in which the Pod was created or bound.
+    After a deletion, the next creation starts a new object, even that of a member Pod created before its
+    group. A Pod's later events stay with the object under which it was created or bound.
     """
     lives = [ObjectLife()]
     life_of_pod: dict[str, ObjectLife] = {}
@@ -70,7 +70,7 @@ def log_subject_of_job(job: Ref) -> str:
 
 
 def descendant_group_events(log: EventLog, composite: str, until: int) -> Iterator[StoredEvent]:
-    """Yield the events of the groups below the subject `composite`, with those of their Pods, in no order.
+    """Yield the events of all groups under a CompositePodGroup, and of their Pods, in no order.
 
     The log has no index by parent, so the manifests of all groups that have a parent are read.
     """

@@ -50,7 +50,7 @@ class LogPage(msgspec.Struct, frozen=True):
 
 
 def log_page_of(events: Iterable[StoredEvent]) -> LogPage:
-    """All `events` in one page. The payload of an older version is upcast; its hash stays as stored."""
+    """Return all events as one page. Old payloads are upgraded to the current schema; hashes stay."""
     return LogPage([LogItem(each.hash.hex(), _to_logged_event(each)) for each in events], None)
 
 

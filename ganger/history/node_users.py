@@ -66,9 +66,10 @@ class NodesHeld(Holder, frozen=True, kw_only=True):
 
 
 class WaitHistory(NamedTuple):
-    """The newest attempts in order, the users of the nodes by start, and how many of each are left out.
+    """A job's latest scheduling attempts, and the jobs that used the nodes it waited for (`held`).
 
-    `waiting_since` is when the wait began in which they had the nodes.
+    Both are in time order, and the `more_…` fields count omitted entries. `waiting_since` is when the wait
+    began.
     """
 
     attempts: Sequence[AttemptInTime]
@@ -81,7 +82,7 @@ class WaitHistory(NamedTuple):
 def attempts_and_node_users_of(
     cluster: Cluster, kind: Kind, key: str, since: Moment, until: Moment, end: State | None = None
 ) -> WaitHistory:
-    """Return an object's attempts, and the jobs on the nodes it needed. `end`: the State at `until`."""
+    """Return a job's scheduling attempts, and who used its nodes. `end` is the State at `until`."""
     events = list(stored_events_of(cluster.log, kind, key, after=since.position, until=until.position))
     attempts = list(scheduling_attempts_in(events))
     ended = cluster.state_at(until.position) if end is None else end
@@ -91,7 +92,7 @@ def attempts_and_node_users_of(
     return WaitHistory(
         attempts=attempts[-MAX_ATTEMPTS:],
         more_attempts=max(len(attempts) - MAX_ATTEMPTS, 0),
-        held=[_to_nodes_held(each) for each in shown],
+        held=[_to_node_user_entry(each) for each in shown],
         more_held=len(held) - len(shown),
         waiting_since=None if wait is None else rfc3339_micro(wait.wait.since),
     )
@@ -108,8 +109,8 @@ def first_scheduled_moment_after(cluster: Cluster, kind: Kind, key: str, *, afte
 def scheduling_attempts_in(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
     """Yield the scheduling attempts among an object's events.
 
-    Those of another scheduler are its first binding after a refusal, and its refusals. What it reports of
-    many Pods in one second is one refusal.
+    For an external scheduler, each "unschedulable" report counts as an attempt, and so does the first binding
+    after it. Reports on many Pods within one second count once.
     """
     bound = False
     refused: set[tuple[str, int]] = set()
@@ -141,7 +142,7 @@ class _LastWait(NamedTuple):
 
 
 class _NodeUse(NamedTuple):
-    """Pods of one owner on nodes, until a time in microseconds, `MAX_POSITION` if they are still there."""
+    """One job's use of nodes. `until` is its end in microseconds; `MAX_POSITION` if it still runs."""
 
     workload: str | None
     pods: Occupants
@@ -177,20 +178,20 @@ def _node_uses_during_wait(
 def _find_last_wait(
     cluster: Cluster, kind: Kind, key: str, end: State, since: Moment, attempts: Sequence[AttemptInTime]
 ) -> _LastWait | None:
-    """The wait of the object at the end, or else that before it was scheduled or deleted."""
+    """Return a job's wait in the State `end`, else its last wait before it was scheduled or deleted."""
     last = attempts[-1] if attempts else None
     is_starting = last is not None and last.outcome == SCHEDULED and last.position == end.position
-    found = None if is_starting else _last_wait_if_waiting(end, kind, key)
+    found = None if is_starting else _find_wait_in_state(end, kind, key)
     if found is not None or last is None:
         return found
     if last.outcome != SCHEDULED:  # it was deleted while it waited
         later = stored_events_of(cluster.log, kind, key, after=last.position, until=end.position)
         ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
-        return _last_wait_if_waiting(cluster.state_at(max(ended - 1, since.position)), kind, key)
-    return _last_wait_if_waiting(cluster.state_at(max(last.position - 1, since.position)), kind, key)
+        return _find_wait_in_state(cluster.state_at(max(ended - 1, since.position)), kind, key)
+    return _find_wait_in_state(cluster.state_at(max(last.position - 1, since.position)), kind, key)
 
 
-def _last_wait_if_waiting(state: State, kind: Kind, key: str) -> _LastWait | None:
+def _find_wait_in_state(state: State, kind: Kind, key: str) -> _LastWait | None:
     record = record_of(state, kind.name, key)
     wait = current_wait_and_competitors(state, record) if isinstance(record, Pod | Group) else None
     return None if wait is None else _LastWait(wait, state)
@@ -224,7 +225,7 @@ def _merge_overlapping_uses(held: Sequence[_NodeUse]) -> list[_NodeUse]:
     return joined
 
 
-def _to_nodes_held(held: _NodeUse) -> NodesHeld:
+def _to_node_user_entry(held: _NodeUse) -> NodesHeld:
     until = None if held.until == MAX_POSITION else rfc3339_micro(held.until)
     holder = build_capacity_user(held.workload, held.pods, held.resource)
     return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)

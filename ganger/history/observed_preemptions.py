@@ -24,9 +24,9 @@ _SAME_PREEMPTION_US: Final = 60 * SECOND
 
 
 class ObservedPreemption(NamedTuple):
-    """A preemption of `pods` (their names) at a time. Empty `pods` means the whole object.
+    """A preemption or eviction of the named `pods`; if there are none, of the whole object.
 
-    `by` is what took their place, if that is still there. `reason` can also be that of another eviction.
+    `by` names the preemptor, if it still exists.
     """
 
     at: int
@@ -58,7 +58,7 @@ def preemption_of_pod(cluster: Cluster, state: State, pod: str, uid: str) -> Obs
 def last_preemption_of_deleted_pods(
     cluster: Cluster, state: State, workload: str, namespace: str
 ) -> ObservedPreemption | None:
-    """The last preemption or eviction of deleted Pods of a workload. Their replacements do not show it."""
+    """Return the last preemption or eviction among a job's deleted Pods; None if there was none."""
     pods = deleted_pods_of(cluster, state, workload, namespace)
     said = (_last_true_pod_conditions(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
     return _last_preemption(cluster, state, chain.from_iterable(said))
@@ -67,7 +67,7 @@ def last_preemption_of_deleted_pods(
 def _last_true_pod_conditions(
     cluster: Cluster, state: State, pod: str, uid: str
 ) -> Iterable[VerdictObserved]:
-    """Return the newest conditions observed of a Pod, up to one that is not True."""
+    """Return a Pod's observed conditions, newest first, stopping before the first that is not True."""
     return takewhile(lambda words: words.status == "True", verdicts_about_pod(cluster, state, pod, uid))
 
 
@@ -92,7 +92,7 @@ def _is_eviction(verdict: VerdictObserved) -> bool:
 
 
 def _find_preemptor(cluster: Cluster, state: State, verdict: VerdictObserved) -> str | None:
-    """The workload or the gang of the object whose uid is in the message; None if that is not there."""
+    """Return the job or gang whose UID a preemption message names; None if it no longer exists."""
     uids = set(_UID.findall(verdict.message))
     records: tuple[Group | Pod, ...] = (*state.groups.values(), *state.pods.values()) if uids else ()
     preemptor = next((record for record in records if record.uid in uids), None)

@@ -59,7 +59,7 @@ class LifecycleChange(enum.Enum):
 
 
 class AdmissionStep(NamedTuple):
-    """A step of Kueue's admission, in words. `holds` is true if the job does not run after it."""
+    """A description of one step of Kueue's admission. `holds` is True if the job is blocked after it."""
 
     phrase: Phrase
     holds: bool = False
@@ -74,9 +74,9 @@ class _Condition(NamedTuple):
 
 
 class AdmissionDescriber:
-    """Describes the changes between versions of Workloads, which it gets in the order of the log.
+    """Describes what changed between versions of a Kueue Workload, which it must get in log order.
 
-    Without a `cluster` no preemptor is named.
+    It needs a `cluster` to name preemptors.
     """
 
     def __init__(self, cluster: Cluster | None) -> None:
@@ -124,9 +124,10 @@ class AdmissionDescriber:
         return "preempted by ", self._job_by_workload_uid(found[1], stored) or "another job", purpose
 
     def _job_by_workload_uid(self, uid: str, stored: StoredEvent) -> Ref | None:
-        """The job of the Workload with `uid`. One that is gone is in the State as of `stored`.
+        """Return the job that owns the Kueue Workload with `uid`; None if it is not found.
 
-        In a list it can come after its victim, with the same time.
+        Searches the current State, then the State at the event `stored`, then after all events with the same
+        timestamp: an API listing may return a preemptor after its victim.
         """
         if (cluster := self._cluster) is None:
             return None
@@ -153,7 +154,7 @@ def job_of_workload(workload: ReadObject) -> Ref:
 def _new_admission_steps(
     before: Mapping[str, _Condition], now: Mapping[str, _Condition], admission: Mapping[str, Any]
 ) -> Iterator[AdmissionStep]:
-    """Yield new admission steps. The reason for a lack of quota is in the verdict about the group."""
+    """Yield a step for a Workload condition that became True: Admitted, QuotaReserved, Finished."""
     new = {name for name, each in now.items() if each.status == "True" and each != before.get(name)}
     if "Admitted" in new:
         yield AdmissionStep(
@@ -184,10 +185,10 @@ _NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
 
 
 class ObservedChange(NamedTuple):
-    """A one-line description of a change to a job, Event or Pod status. `holds`: it can block the job.
+    """A one-line description of a change to a job, a Kubernetes Event or a Pod status.
 
-    `said` is the same for changes that repeat each other, also about different Pods. It is empty for a step
-    in the life of a job.
+    `holds` is True if the change can block the job. `said` is a key for merging repeated changes, also across
+    Pods; it is empty for lifecycle steps such as a suspension.
     """
 
     text: str
@@ -200,7 +201,7 @@ class ObservedChange(NamedTuple):
 class ObservedChangeDescriber:
     """Describes changes of jobs, Events and Pod statuses, in log order, for the history of `subject`.
 
-    With the `cluster`, it names the jobs for which Kueue has preempted others.
+    Given a `cluster`, it also names the preemptor in Kueue's preemptions.
     """
 
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
@@ -212,7 +213,7 @@ class ObservedChangeDescriber:
         """A late Event about such a Pod implies nothing of another Pod with its name."""
 
     def describe(self, payload: Payload, stored: StoredEvent) -> ObservedChange | None:
-        """Describe `payload`, which is that of `stored`; None if it is not about a read object."""
+        """Describe a log event about a job, Kubernetes Event or Pod status; None for other events."""
         if isinstance(payload, PodDeleted):
             self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
@@ -228,12 +229,12 @@ class ObservedChangeDescriber:
         if payload.kind == KUBE_EVENT.name:
             about = manifest["about"]
             words = f"{manifest['reason']}: {manifest['message']}"
-            of = self._of_other_object_suffix(Ref(about["kind"], ref.namespace, about["name"]))
+            of = self._suffix_naming_other_object(Ref(about["kind"], ref.namespace, about["name"]))
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
             return ObservedChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
             words = "; ".join(_describe_pod_problems(manifest["status"]))
-            of = self._of_other_object_suffix(Ref("Pod", ref.namespace, ref.name))
+            of = self._suffix_naming_other_object(Ref("Pod", ref.namespace, ref.name))
             return ObservedChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
         if payload.kind == KUEUE_WORKLOAD.name and (
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
@@ -268,12 +269,12 @@ class ObservedChangeDescriber:
     def _format_ref(self, ref: Ref) -> str:
         return Audience(self._asked.namespace).render((ref,))
 
-    def _of_other_object_suffix(self, ref: Ref) -> str:
+    def _suffix_naming_other_object(self, ref: Ref) -> str:
         return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._format_ref(ref)}"
 
 
 def _describe_job_status_changes(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
-    """Yield what changed in a job. Its first version in a history need not be its creation."""
+    """Yield phrases for what changed in a job: its Pod count, suspension, failure or success."""
     if before is None or _wanted_pod_count(before) != _wanted_pod_count(now):
         yield f"wants {count_noun(_wanted_pod_count(now), 'Pod')}"
     if bool(now.suspended) != bool(before and before.suspended):

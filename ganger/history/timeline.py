@@ -146,18 +146,20 @@ def build_timeline(
     points: int = DEFAULT_POINTS,
     about: tuple[Kind, str] | None = None,
 ) -> Timeline:
-    """The cluster between two points in time, at no more than `points` times: round ones, then the end.
+    """Sample the cluster's usage at up to `points` times between `since` and `until`.
 
-    `until` is now if it is None, or the last event if that is more than a day ago and not before `since`.
-    `since` is a day before, or when the log begins. With `about`, an object, they are its first event, and
-    its last one if it does not wait any more. Raises NotFound if it never existed.
+    Samples fall on round times, plus the end. `until` defaults to now, or to the last event if that is over a
+    day old and not before `since`. `since` defaults to a day earlier, or to the start of the log.
+
+    If `about` names an object, the range defaults to its first and last event (open-ended while it waits).
+    Raises NotFound if it never existed.
     """
     if about is not None:
-        about = kind_and_key_in_log(cluster, *about)
+        about = resolve_logged_kind_and_key(cluster, *about)
         since, until = lifetime_bounds(cluster, *about, since, until)
     span = _resolve_time_range(cluster, since, until)
     begin, end = span.begin, span.end
-    step = choose_round_step(begin.now, end.now, points)
+    step = choose_sample_interval(begin.now, end.now, points)
     times = _step_multiples_between(begin.now, end.now, step)
     totals = [*_position_and_totals_at_times(cluster, times, end, step), (end.position, span.totals)]
     moments, notes = (
@@ -183,7 +185,7 @@ def build_timeline(
 
 
 def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
-    """Return the cluster at `times`, which ascend. Only multiples of `step` use the cached totals."""
+    """Return the cluster's usage at each of the ascending `times`. Multiples of `step` use a cache."""
     with cluster.lock:
         cluster.refresh()
         head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
@@ -197,8 +199,8 @@ def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -
 # The time of an answer
 
 
-def kind_and_key_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
-    """The object as the log calls it: there, a gang of another system can be a tree of groups.
+def resolve_logged_kind_and_key(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
+    """Return the kind and key under which the log has an object; a gang may be a CompositePodGroup.
 
     Raises NotFound if it never existed.
     """
@@ -251,7 +253,7 @@ def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | 
     return _Span(begin, end, totals, past)
 
 
-def choose_round_step(begin: int, end: int, points: int) -> int:
+def choose_sample_interval(begin: int, end: int, points: int) -> int:
     """Return the shortest round interval, in microseconds, that needs fewer than `points` samples."""
     days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
     steps = chain((SECOND * step for step in _STEPS_S), days)
@@ -315,7 +317,7 @@ def _position_and_totals_at_times(
 
 
 class _TotalsReplayer:
-    """Computes totals that are not cached, for ascending times. `new` are those to cache."""
+    """Computes resource totals at ascending times by replaying the log. `new` has results to cache."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -324,7 +326,7 @@ class _TotalsReplayer:
         self.new: list[TotalsBetween] = []
 
     def totals_at(self, time: int) -> TotalsBetween:
-        """The totals at `time`, which is not before that of the last call."""
+        """Return the cluster's resource totals at `time`, which must not decrease between calls."""
         if self._last is not None and time < self._last.next_at:
             return self._last
         cluster, log = self._cluster, self._cluster.log
@@ -370,7 +372,7 @@ class TimeWindow(NamedTuple):
         return min(max(time, self.begin), self.end)
 
     def subwindow(self, begin: int, length: int) -> "TimeWindow":
-        """Return a window of `length` from `begin`, moved and then cut until it is inside this one."""
+        """Return a window of `length` from `begin`, shifted and shortened to fit inside this window."""
         length = min(max(length, MIN_WINDOW), self.length)
         begin = min(max(begin, self.begin), self.end - length)
         return TimeWindow(begin, begin + length)
@@ -389,16 +391,16 @@ def window_from_log_start_to_now(cluster: Cluster) -> TimeWindow:
 
 
 def chart_window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
-    """The whole log, and a little of the time since its last event.
+    """Return a chart's time window for the whole log, with a small margin after the last event.
 
-    `possible` is from `window_from_log_start_to_now`.
+    `possible` limits the window; get it from `window_from_log_start_to_now`.
     """
     return _window_with_end_margin(possible.begin, cluster.log.head().at, possible)
 
 
 def gang_timeline_of(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangTimeline:
     """Return a gang's creation time, attempts and chart window. Raises NotFound if it never existed."""
-    kind, key = kind_and_key_in_log(cluster, kind, key)
+    kind, key = resolve_logged_kind_and_key(cluster, kind, key)
     first, last = lifetime_bounds(cluster, kind, key, None, None)
     attempts = list(scheduling_attempts_in(list(stored_events_of(cluster.log, kind, key))))
     if last is None:
@@ -417,5 +419,5 @@ def chart_window_around_wait(begin: int, end: int, possible: TimeWindow) -> Time
 
 
 def _window_with_end_margin(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
-    """A window that goes on after `end`, so that the result of the last event has a width."""
+    """Return `begin` to `end` plus a margin, so that a chart shows the state after the last event."""
     return TimeWindow(begin, possible.clamp(max(end + (end - begin) // 10, begin + MIN_WINDOW)))

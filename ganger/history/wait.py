@@ -51,10 +51,10 @@ _SCHEDULED_MARKER: Final = b'"outcome":"scheduled"'
 
 
 class WaitInState(NamedTuple):
-    """A job's wait: since when (µs), which existing Pods use what it lacks, and which overtook it.
+    """A job's wait: its start (µs), the Pods that use the resource it lacks, and who overtook it.
 
-    `until` is the position of the State, and `manifest` that of a waiting Pod. `seen` are the gangs and the
-    keys of single Pods with nodes that are in the State.
+    `until` is the State's log position, and `manifest` the log position of a waiting Pod's manifest. `seen`
+    names the gangs and single Pods that have nodes in the State.
     """
 
     since: int
@@ -70,7 +70,7 @@ class WaitInState(NamedTuple):
 
 
 def current_wait_and_competitors(state: State, record: Pod | Group) -> WaitInState | None:
-    """The wait of a Pod or a group in `state`; None if it does not wait. Reads no log."""
+    """Return since when a Pod or group waits and who is in its way, from `state` alone; else None."""
     since = wait_start_time(state, record)
     if since is None:
         return None
@@ -92,7 +92,7 @@ def current_wait_and_competitors(state: State, record: Pod | Group) -> WaitInSta
 
 
 def _bound_pod_and_gang_keys(state: State) -> frozenset[str]:
-    """The keys of single Pods, and the subjects of gangs and of their roots, that got nodes."""
+    """Return the identifiers of the single Pods, gangs and root groups that have a bound Pod."""
     pods = {pod.key for pod in state.pods.values() if pod.node is not None and pod.group is None}
     groups = {pod.group for pod in state.pods.values() if pod.node is not None and pod.group is not None}
     return frozenset(
@@ -101,7 +101,7 @@ def _bound_pod_and_gang_keys(state: State) -> frozenset[str]:
 
 
 class WaitSummary(NamedTuple):
-    """A wait as an answer shows it. `siblings` describes what other Pods of the same job use."""
+    """A job's wait, summarized for output. `siblings` describes what its other Pods use."""
 
     since: str | None = None
     holders: tuple[Holder, ...] = ()
@@ -115,9 +115,9 @@ class WaitSummary(NamedTuple):
 def summarize_wait(
     cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False
 ) -> WaitSummary:
-    """Return since when `record` waits, who uses what it lacks, and who overtook it, even if deleted.
+    """Return since when a Pod or group waits, who uses the resource it lacks, and who overtook it.
 
-    Nothing is in its way any more if it `has_nodes` that are chosen.
+    Deleted jobs count as overtakers too. With `has_nodes` (its nodes are chosen), only the start is returned.
     """
     if (wait := current_wait_and_competitors(state, record)) is None:
         return WaitSummary()
@@ -167,7 +167,7 @@ def _newest_start_sort_key(each: Occupants) -> tuple[int, str]:
 
 
 def _group_by_workload(cluster: Cluster, occupants: Sequence[Occupants]) -> list[_WorkloadPods]:
-    """Merge the occupants that one workload owns, preserving their order."""
+    """Merge the gangs and Pods that belong to the same workload, preserving their order."""
     manifests = cluster.manifests_at({each.manifest for each in occupants[:_MAX_MANIFESTS]})
     together: dict[str, _WorkloadPods] = {}
     for each in occupants:
@@ -194,7 +194,7 @@ def sum_capacity_usage(one: Occupants, other: Occupants) -> Occupants:
 
 
 def build_capacity_user(workload: str | None, pods: Occupants, resource: str) -> Holder:
-    """Convert `pods`, which `workload` owns, to an answer's entry for a user of `resource`."""
+    """Build the output entry that shows how much of `resource` a job's Pods use."""
     return Holder(
         object=pods.subject,
         workload=workload,
@@ -232,7 +232,7 @@ def _to_overtaker(owned: _WorkloadPods) -> Overtaker:
 
 
 class _Binding(NamedTuple):
-    """A binding in the log, of a Pod of `subject`: its gang, or the Pod itself."""
+    """A Pod's binding to a node, read from the log. `subject` is its gang, or else the Pod itself."""
 
     position: int
     at: int
@@ -259,9 +259,9 @@ def deleted_overtakers(
 
 
 def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
-    """Return the bindings after position `after`, and whether the limit cut them off.
+    """Return ganger's own Pod bindings after log position `after`, and whether the list is truncated.
 
-    The bindings of an attempt follow it in its batch.
+    In the log, the bindings directly follow the event of their scheduling attempt.
     """
     attempts = log.events_of_type(ATTEMPT, after=after, until=wait.until, limit=MAX_STARTS, newest_first=True)
     entities: dict[int, str] = {}
@@ -287,7 +287,7 @@ def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[l
 
 
 def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
-    """Return another scheduler's bindings after position `after`, and whether the limit cut them off."""
+    """Return another scheduler's bindings after position `after`, and whether the list is truncated."""
     starts = []
     read = 0
     for stored in log.events_of_type(
@@ -305,7 +305,7 @@ def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -
 def _deleted_overtaker_usage(
     log: EventLog, contention: Contention, subject: str, starts: Sequence[_Binding]
 ) -> Occupants | None:
-    """Sum the usage of a deleted gang or Pod; None if it is not newer, or used nothing that is lacking."""
+    """Sum a deleted job's use of the contested resource; None if zero, or if it did not come later."""
     first = starts[-1]
     created = newest_event_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
     if created is None:

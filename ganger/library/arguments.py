@@ -52,7 +52,7 @@ def as_name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
 
 
 def to_manifest_inputs(given: ManifestSource | Iterable[ManifestSource], name: str) -> list[str | PastedText]:
-    """Convert to the inputs of `read_manifests`. A manifest is copied, so the caller's is not changed."""
+    """Convert paths, YAML text or dicts to inputs for `read_manifests`. Dicts are copied."""
     if isinstance(given, str | PathLike | Mapping):
         return [_to_manifest_input(given, name)]
     return [_to_manifest_input(each, f"{name}[{index}]") for index, each in enumerate(given)]
@@ -70,7 +70,7 @@ def _to_manifest_input(source: ManifestSource, name: str) -> str | PastedText:
 
 
 def _datetime_to_json(value: object) -> str:
-    """Serialize a datetime, which a YAML reader makes of a time. Raises TypeError for other values."""
+    """Serialize a datetime (YAML parsers produce them) for JSON. Raises TypeError for other types."""
     if not isinstance(value, datetime):
         raise TypeError(f"it has a value of type {type(value).__name__}")
     return value.isoformat()

@@ -18,7 +18,7 @@ from ganger.cli.source.changes import (
     read_change_manifests,
 )
 from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, with_target_kind_and_namespace
+from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, scope_cluster_read_to_target
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
 from ganger.history.times.moments import parse_duration_us
@@ -79,7 +79,7 @@ class OpenedCluster:
         The search for remedies ends after a number of tries, or after `deadline` seconds.
         """
         _validate_choice("level", level, LEVELS)
-        with self._backend_and_target(name, namespace) as (questions, target):
+        with self._locked_backend_and_query(name, namespace) as (questions, target):
             deadline = deadline if level else 0.0
             found, _ = questions.why(target, at=to_moment_argument(at, "at"), level=level, deadline=deadline)
         return found
@@ -96,14 +96,14 @@ class OpenedCluster:
         """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
         for each in (types := as_name_tuple(types)):
             _validate_choice("types", each, sorted(PAYLOADS))
-        with self._backend_and_target(name, namespace) as (questions, target):
+        with self._locked_backend_and_query(name, namespace) as (questions, target):
             return questions.events(target, _parse_period(since, until), types)
 
     def story(
         self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
     ) -> StoryPage:
-        """The history in few items: each wait once, with its length and its cause."""
-        with self._backend_and_target(name, namespace) as (questions, target):
+        """Return a job's condensed history: one item for each wait, with its length and cause."""
+        with self._locked_backend_and_query(name, namespace) as (questions, target):
             return questions.story(target, _parse_period(since, until), newest_first=False, limit=None)
 
     def report(
@@ -139,9 +139,9 @@ class OpenedCluster:
     ) -> WhatIf:
         """Simulate a change on a copy, for `span` or until nothing happens, and return the affected jobs.
 
-        `manifests` are dicts, paths, or YAML text. `add_nodes` has the number of new nodes by the node that
-        they are like. The answer is not `complete` if the simulation takes more than `deadline` seconds.
-        With `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
+        `manifests` are dicts, paths, or YAML text. `add_nodes` maps a node's name to the number of copies to
+        add. The answer is not `complete` if the simulation takes more than `deadline` seconds. With
+        `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
         """
         _validate_choice("dry_run", dry_run, ("none", "server"))
         home, added = namespace or self._namespace, add_nodes or {}
@@ -170,7 +170,7 @@ class OpenedCluster:
             )
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:
-        """Make each decision of the log again. The result is `same`, or has the first `divergence`."""
+        """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
         with self._locked_backend() as questions:
             if isinstance(questions.cluster, ListedCluster):
                 raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
@@ -189,15 +189,15 @@ class OpenedCluster:
                 self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
 
     @contextmanager
-    def _backend_and_target(
+    def _locked_backend_and_query(
         self, name: str, namespace: str | None
     ) -> Iterator[tuple[LocalQuestions, NameQuery]]:
-        """Yield the backend and the parsed name. Reread the cluster for another kind or namespace."""
+        """Yield the query backend and the parsed name, rereading the cluster for a new kind or namespace."""
         words: tuple[str, ...] = tuple(name.split()) or ("",)
         if (before := self._settings.observed) is not None:
             with silence_cli_output():
                 place = before.namespace if before.files else namespace or self._namespace
-                words, observed = with_target_kind_and_namespace(words, replace(before, namespace=place))
+                words, observed = scope_cluster_read_to_target(words, replace(before, namespace=place))
             kind = observed.kind if needs_kind_discovery(observed.kind) else before.kind
             self._settings = replace(self._settings, observed=replace(observed, kind=kind))
         with self._locked_backend() as questions:

@@ -22,7 +22,7 @@ from ganger.plan.run_objects import pod_deleted_event
 
 
 class ChangingNodes:
-    """Replays the recorded changes of `nodes` in a run. `daemon` is `RunObjects.daemon_added_event`."""
+    """Replays recorded node changes in a simulation. `daemon` builds the event for a DaemonSet Pod."""
 
     def __init__(
         self,

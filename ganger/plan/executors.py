@@ -45,7 +45,7 @@ def _init_pool_process() -> None:
 
 @contextmanager
 def dask_executor(address: str) -> Iterator[Executor]:
-    """Yield an executor on a Dask cluster, and stop its runs at the end. Raises CannotPlan, also later."""
+    """Yield an executor on a Dask cluster; stop its tasks on exit. Raises CannotPlan if Dask fails."""
     try:
         from ganger.plan.on_dask import DaskExecutor
     except ModuleNotFoundError as error:

@@ -18,7 +18,7 @@ _SNIFF_BYTES: Final = 1 << 14
 
 
 def read_load_from_file(path: Path, declarations: "Sequence[JobKind]" = ()) -> tuple[Load, tuple[str, ...]]:
-    """Return the load of a trace or a saved cluster, and notes on what was not used."""
+    """Read the nodes and jobs to simulate from a trace or cluster dump, with notes on skipped input."""
     if path.is_file():  # a pipe can be read only once
         with open_archive(path, "r") as file:
             has_objects = _MANIFEST_START.search(file.read(_SNIFF_BYTES))

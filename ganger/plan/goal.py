@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.plan.job_sets import GoalRun, SetWaits, observed_wait_of_unstarted_us, waits_of_job_set
+from ganger.plan.job_sets import GoalRun, SetWaits, unstarted_job_wait_us, waits_of_job_set
 from ganger.plan.load import Load, LoadJob
 from ganger.plan.run import RunFigures
 from ganger.plan.waits import WaitSeconds
@@ -26,8 +26,8 @@ class WaitGoal(NamedTuple):
     """A target for waits: every job starts, and their mean, p95 or max is at most `seconds`.
 
     A job that is deleted while it waits need not start, if it has waited at most `seconds` by then.
-    A goal for the longest wait also applies to each Pod that is owed a node (`waits.py`).
-    In a GoalRun, it applies to the counted jobs and to those elsewhere, each on their own (`job_sets.py`).
+    A goal for the maximum also limits the waits of individual Pods (`waits.py`).
+    Jobs on the varied nodes and jobs on other nodes must each meet it separately (`job_sets.py`).
     """
 
     figure: str
@@ -50,12 +50,12 @@ class WaitGoal(NamedTuple):
 
 
 def fewest_sufficient_nodes(met: Mapping[int, bool]) -> int | None:
-    """Return the fewest nodes that have `met` the goal; None if no number has."""
+    """Return the smallest node count that met the goal; None if none did."""
     return min((nodes for nodes, is_met in met.items() if is_met), default=None)
 
 
 def node_counts_to_try_next(met: Mapping[int, bool], most: int) -> list[int]:
-    """Numbers of nodes up to `most`, after those in `met`; none once the answer is known."""
+    """Return the node counts to simulate next, given the results in `met`; empty when done."""
     fewest = fewest_sufficient_nodes(met)
     if fewest is None:
         largest = max(met)
@@ -98,13 +98,13 @@ def jobs_whose_unknown_wait_matters(
 
 
 def _still_waited_at_record_end(load: Load, job: LoadJob, wait_us: int) -> bool:
-    """Return True if the job still waited when the record ended, and waits in the run, too.
+    """Return whether a job was still waiting when the recording ended, and waits in the simulation too.
 
-    A delay of the controllers is no such wait, unless the job was not seen to wait much longer.
+    A simulated wait of a few seconds is ignored, unless it exceeds half of the recorded wait.
     """
     still_waits = load.end_us is not None and job.waited_us is None and job.deleted_after_us is None
     return still_waits and wait_us - job.delay_us > min(
-        NOISE_S * SECOND, observed_wait_of_unstarted_us(load, job) // 2
+        NOISE_S * SECOND, unstarted_job_wait_us(load, job) // 2
     )
 
 
@@ -136,10 +136,10 @@ class RealAndRunWaits(NamedTuple):
 def recorded_and_simulated_waits(
     load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
 ) -> RealAndRunWaits:
-    """Return the recorded and the simulated waits of the jobs with these `numbers`.
+    """Return the recorded and the simulated waits of the jobs at the indexes `numbers`.
 
-    Of a job that never started, the record shows only that it waited up to some time. So its wait in the run
-    counts only up to that time, too.
+    If a job never really started, its recorded wait is only a lower bound, and its simulated wait is capped
+    at that bound.
     """
     real, ran = dict[int, int](), dict[int, int]()
     for number in numbers:
@@ -147,42 +147,42 @@ def recorded_and_simulated_waits(
         if job.waited_us is not None:
             real[number] = job.waited_us
             ran.update({number: waits[number]} if number in waits else {})
-        elif not job.is_already_running and (at_least := observed_wait_of_unstarted_us(load, job)):
+        elif not job.is_already_running and (at_least := unstarted_job_wait_us(load, job)):
             real[number], ran[number] = at_least, min(waits.get(number, at_least), at_least)
     return RealAndRunWaits(
         waits_of_job_set(load, list(real), real, by), waits_of_job_set(load, list(real), ran, by)
     )
 
 
-def describe_model_mismatch(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
+def describe_simulation_mismatch(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
     """Describe how the simulated waits are far from the recorded ones; None if they are close."""
     if never := one.ran.never_started:
         return f"it never starts {count_noun(never, 'job')} that did start"
     for where, real, ran in _real_and_simulated_statistics(goal, one):
         is_off = max(real, ran) > _MAX_ERROR_FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
         if abs(real - ran) > NOISE_S and (is_off or ran <= goal.seconds < real):
-            return _describe_difference(goal, where, real, ran)
+            return _describe_wait_difference(goal, where, real, ran)
     return None
 
 
-def describe_narrow_real_miss(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
+def describe_goal_barely_missed(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
     """Describe a goal that the simulation meets and reality missed by seconds; else None."""
     for where, real, ran in _real_and_simulated_statistics(goal, one):
         if ran <= goal.seconds < real <= ran + NOISE_S:
-            return _describe_difference(goal, where, real, ran)
+            return _describe_wait_difference(goal, where, real, ran)
     return None
 
 
 def _real_and_simulated_statistics(
     goal: WaitGoal, one: RealAndRunWaits
 ) -> Iterator[tuple[str, float, float]]:
-    """For each row that must meet the goal: words for the row, its real figure, and that of the run."""
+    """Yield (label, recorded, simulated) of the goal's statistic: overall, then per group if required."""
     yield "", goal.statistic_of(one.real.wait_seconds), goal.statistic_of(one.ran.wait_seconds)
     for real, ran in zip(one.real.groups, one.ran.groups, strict=True) if goal.in_each_group else ():
         yield f" in {real.name}", goal.statistic_of(real.wait_seconds), goal.statistic_of(ran.wait_seconds)
 
 
-def _describe_difference(goal: WaitGoal, where: str, real: float, ran: float) -> str:
+def _describe_wait_difference(goal: WaitGoal, where: str, real: float, ran: float) -> str:
     missed = ", which misses the goal" if ran <= goal.seconds < real else ""
     wait = f"the {goal.figure} wait{where} is {format_seconds(ran)}"
     return f"{wait} in the run, but it was {format_seconds(real)}{missed}"

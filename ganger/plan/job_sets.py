@@ -36,7 +36,7 @@ from ganger.plan.withdrawals import Withdrawn
 
 
 class JobSets(NamedTuple):
-    """The indexes in `Load.jobs` of each set of jobs."""
+    """Indexes into `Load.jobs`, split by how a wait goal treats the jobs (see the module docstring)."""
 
     counted: tuple[int, ...]
     elsewhere: tuple[int, ...]
@@ -66,7 +66,7 @@ class GoalRun(RunFigures, frozen=True, kw_only=True, rename="camel"):
 
 
 def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
-    """Split the jobs by whether the goal counts them. `pool` indexes the nodes whose number varies."""
+    """Split jobs by GPU use and by whether they can run on `pool`, the nodes whose number varies."""
     nodes = [read_node(msgspec.Raw(load.nodes[each].manifest)) for each in pool]
     can_use = (
         [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_can_use_nodes_per_job(load, nodes))
@@ -85,7 +85,7 @@ def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
 
 
 def _can_use_nodes_per_job(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
-    """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
+    """Yield for each job whether a Pod of it can run on `nodes`. In a GPU job, only GPU Pods count."""
     shapes = load.pod_shapes_by_template()
     different = nodes if any_pod_selects_node_name(load) else nodes[:1]
     fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
@@ -119,7 +119,7 @@ def _has_flavors_for_nodes(
     requested: set[str],
     nodes: Sequence[NodeFacts],
 ) -> bool | None:
-    """Whether a job's ClusterQueue has flavors of `nodes` for what is `requested`; None without a queue."""
+    """Return whether a job's ClusterQueue has matching flavors for `nodes`; None if it has no queue."""
     workload = KueueWorkload(namespace=namespace, name="", queue=local_queue)
     cluster_queue = cluster_queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
     if cluster_queue is None:
@@ -142,15 +142,13 @@ def load_with_only_jobs(load: Load, numbers: Sequence[int]) -> Load:
 def waits_of_job_set(
     load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str, owed: PodWaitTracker | None = None
 ) -> SetWaits:
-    """Summarize the waits of the jobs `numbers`. `waits` has microseconds by index, if they started."""
+    """Summarize the waits of the jobs at the indexes `numbers`. `waits` has each started job's, in µs."""
     some = load_with_only_jobs(load, numbers)
     waits_by_index = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
     groups = waits_by_group(some, waits_by_index, by)
     names = [job.name for job in load.jobs]
     not_started = (job for index, job in enumerate(some.jobs) if index not in waits_by_index)
-    deleted = [
-        observed_wait_of_unstarted_us(load, job) for job in not_started if job.deleted_after_us is not None
-    ]
+    deleted = [unstarted_job_wait_us(load, job) for job in not_started if job.deleted_after_us is not None]
     return SetWaits(
         jobs=sum(each.jobs for each in groups),
         never_started=sum(each.never_started for each in groups),
@@ -163,7 +161,7 @@ def waits_of_job_set(
     )
 
 
-def observed_wait_of_unstarted_us(load: Load, job: LoadJob) -> int:
+def unstarted_job_wait_us(load: Load, job: LoadJob) -> int:
     """The microseconds until a job that never started was deleted, or the record ended; 0 if unknown."""
     end = load.end_us if job.deleted_after_us is None else job.submitted_us + job.deleted_after_us
     return 0 if end is None else max(end - max(job.submitted_us, load.begin_us) + job.delay_us, 0)

@@ -34,7 +34,7 @@ class CannotPlan(GangerError):
 
 
 class LoadTemplate(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The common part of equal Pods or groups: all but their names. `spec` is JSON."""
+    """A template shared by identical Pods or groups: everything but their names. `spec` is JSON."""
 
     spec: bytes
     namespace: str = NAMESPACE
@@ -43,11 +43,11 @@ class LoadTemplate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadPods(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A set of `count` equal Pods of a simulated job. Without `run_us` they never end.
+    """A set of `count` identical Pods of a simulated job. If `run_us` is None, they never end.
 
-    `group` is the number of their PodGroup in the job. With a `node`, they have run there since `started_us`.
-    A run time that `is_measured` counts from the binding, a simulated one from the whole second before.
-    Later Pods of a job are made `after_us` after it has got its nodes.
+    `group` indexes their PodGroup in the job. If `node` is set, they have been running there since
+    `started_us`. The run time counts from the binding if `is_measured` is set, else from the whole second
+    before it. Pods that a job adds later are created `after_us` after the job got its nodes.
     """
 
     template: int
@@ -63,7 +63,7 @@ class LoadPods(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadGroup(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A group of a job, by the number of its template; `parent` is the number of the one above.
+    """A PodGroup of a simulated job. `template` and `parent` are indexes of its template and parent.
 
     Jobs whose groups have the same `uid` are in one gang.
     """
@@ -75,9 +75,9 @@ class LoadGroup(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadWorkload(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A job as Kueue sees it. Without `pod_sets`, they are those of the job's Pods.
+    """The Kueue Workload of a simulated job. If `pod_sets` is empty, they are derived from its Pods.
 
-    `local_queue` is in the job's namespace. If it is empty, the job's `queue` names its ClusterQueue.
+    `local_queue` is in the job's namespace. If it is empty, `LoadJob.queue` names the ClusterQueue directly.
     """
 
     local_queue: str = ""
@@ -119,13 +119,15 @@ class KueueDelays(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadJob(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
-    """A job of a load, as `ganger report` defines a job. Parents come before their children in `groups`.
+    """A job to simulate, as `ganger report` defines a job. In `groups`, parents precede their children.
 
-    Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
-    while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
-    its `later` Pods. `waited_us` is its real wait; None if it never started, or that is not known.
-    A job with a `workload` comes when it is created, and its wait counts from then. One that never started
-    and has ended is `deleted_after_us`, which counts from its submission.
+    All `pods` are submitted at once, when the job first became schedulable. Its wait begins `delay_us`
+    earlier, while its Pods were created or gated, and ends when the number of bound Pods reaches `needs`. The
+    Pods in `later` are created after that. `waited_us` is the real wait; None if unknown or if it never
+    started.
+
+    A job with a Kueue `workload` is submitted, and starts to wait, at its creation. If a job ended without
+    starting, `deleted_after_us` is the time from its submission to its end.
     """
 
     name: str
@@ -157,9 +159,9 @@ class NodeChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The usual manifest of a node in JSON, and the templates of its static Pods and those of DaemonSets.
+    """A node to simulate: its usual JSON manifest, and the templates of its static and DaemonSet Pods.
 
-    With a `history`, it exists only from the first change on. Without one, it is always as usual.
+    With a `history`, the node exists only from its first change on. Without one, it always exists, unchanged.
     """
 
     name: str
@@ -171,7 +173,7 @@ class LoadNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Load(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes and jobs to simulate. `jobs` are sorted by submission; some exist before `begin_us`.
 
-    `left_out` counts other jobs by the reason. `limits` are sentences on what a run cannot know of this load.
+    `left_out` counts the excluded jobs by reason. `limits` are sentences on what is not simulated.
     """
 
     begin_us: int
@@ -213,7 +215,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         return {each: read[self.templates[each].spec] for each in numbers}
 
     def gpus_per_job(self) -> Iterator[Gpus]:
-        """Yield the GPUs that each job requests. The nodes determine what part of a card that is."""
+        """Yield the GPUs that each job requests, in cards. A slice counts as its share of a card."""
         added = (NodeAdded(key=each.name, object=msgspec.Raw(each.manifest)) for each in self.nodes)
         fold(state := State(), [Event(position, 0, each) for position, each in enumerate(added, 1)])
         state.gpu_claims.named = self.gpu_resources
@@ -225,7 +227,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
     def has_gpus_per_job(self) -> Iterator[bool]:
-        """Yield for each job whether it requests GPUs, if only in its later Pods."""
+        """Yield for each job whether any of its Pods requests GPUs, including Pods created later."""
         whole = tuple(replace(job, pods=(*job.pods, *job.later)) if job.later else job for job in self.jobs)
         return map(bool, replace(self, jobs=whole).gpus_per_job())
 
@@ -262,13 +264,13 @@ class TemplateIndex(dict[LoadTemplate, int]):
         self._in_order.append(template)
         return self[template]
 
-    def number_with_deadline(self, number: int, seconds: int) -> int:
+    def index_of_copy_with_deadline(self, number: int, seconds: int) -> int:
         template = self._in_order[number]
         spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
         return self[replace(template, spec=canonical_json(spec))]
 
-    def number_without_selectors(self, number: int, labels: set[str]) -> int:
-        """The number of a template like that of `number`, whose nodeSelector has none of `labels`."""
+    def index_of_copy_without_labels(self, number: int, labels: set[str]) -> int:
+        """Return the index of a copy of template `number` with `labels` removed from its nodeSelector."""
         spec = msgspec.json.decode((template := self._in_order[number]).spec)
         kept = {
             key: value for key, value in (spec.pop("nodeSelector", None) or {}).items() if key not in labels
@@ -278,7 +280,7 @@ class TemplateIndex(dict[LoadTemplate, int]):
     def template_number_for(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
     ) -> int:
-        """Return the number of `manifest`'s template, `without` some fields, with the annotations `notes`."""
+        """Return a manifest's template index, ignoring some spec fields. `notes` are annotations to copy."""
         metadata, spec = manifest["metadata"], manifest.get("spec", {})
         annotations = metadata.get("annotations") or {}
         return self[
@@ -292,7 +294,7 @@ class TemplateIndex(dict[LoadTemplate, int]):
 
 
 def load_of_trace(trace: Trace) -> Load:
-    """Build a load of the jobs that `ganger simulate` would submit, with fractions of seconds."""
+    """Convert a trace to the nodes and jobs to simulate, preserving fractions of seconds."""
     templates, jobs = TemplateIndex(), []
     templates_by_key: dict[tuple[object, ...], tuple[int, tuple[LoadGroup, ...]]] = {}
     is_measured = any(job.submit_s % 1 or (job.duration_s or 0) % 1 for job in trace.jobs)

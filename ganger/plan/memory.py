@@ -19,7 +19,7 @@ _CGROUP_LIMIT_FILES: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memor
 
 @contextmanager
 def limit_process_to_free_memory() -> Iterator[None]:
-    """Let this process and its children get a MemoryError where the kernel would kill them."""
+    """Cap this process and its children at the free memory, to get a MemoryError, not an OOM kill."""
     before = resource.getrlimit(resource.RLIMIT_DATA)
     if (free := free_memory_bytes()) is not None:
         resource.setrlimit(
@@ -42,7 +42,7 @@ def require_memory_for_run(load: Load, nodes: int) -> None:
 
 
 def free_memory_bytes() -> int | None:
-    """The bytes that this process can still take, by its machine, its container and its ulimit."""
+    """Return the bytes still available under the machine, cgroup and ulimit limits; None if unknown."""
     machine, process = _read_proc_sizes("meminfo"), _read_proc_sizes("self/status")
     if "MemAvailable" not in machine or "VmData" not in process:
         return None

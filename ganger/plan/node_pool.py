@@ -20,17 +20,16 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended_resource
 from ganger.plan.load import CannotPlan, Load, LoadNode
-from ganger.simulate.traces import never_limiting_cpu_and_memory, node_manifest
+from ganger.simulate.traces import node_manifest, oversized_node_cpu_and_memory
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _MAX_KINDS_SHOWN: Final = 8
 
 
 def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = None) -> Load:
-    """Return `load` with generated nodes that each have the resources `has`; others are ample.
+    """Return `load` on identical generated nodes. `has` gives their resources; others are ample.
 
-    Their number is the first guess of a search: what the busiest time needs if no job waits.
-    It is cut to the `most` that any run will have.
+    The node count covers the peak demand if no job waits, capped at `most`. It is the search's first guess.
     """
     requests = {
         number: {name: int(amount) for name, amount in shape.requests}
@@ -47,7 +46,7 @@ def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = 
         peak = max(accumulate(changes[at] for at in sorted(changes)), default=0)
         count = max(count, -(-peak // max(of_node, 1)))
     load = replace(load, has_made_nodes=True)
-    allocatable = {**never_limiting_cpu_and_memory(requests.values()), **has}
+    allocatable = {**oversized_node_cpu_and_memory(requests.values()), **has}
     names = (f"node-{number:05}" for number in range(count if most is None else min(count, max(most, 1))))
     return replace(
         load,
@@ -55,11 +54,11 @@ def with_generated_nodes(load: Load, has: Mapping[str, str], most: int | None = 
     )
 
 
-def pool_of_nodes_like(load: Load, like: str | None) -> tuple[int, ...]:
-    """Return the indexes of the nodes that are like the node `like`. Without it, all must be alike.
+def indexes_of_similar_nodes(load: Load, like: str | None) -> tuple[int, ...]:
+    """Return the indexes of the nodes of the same type as the node named `like`.
 
-    Nodes are alike if they usually agree in resources, taints, GPU model, and the labels that Pods select.
-    Of nodes that came and went, the pool has the first ones: as many as there were at one time.
+    A type is defined by resources, taints, GPU model and the labels that Pods select. If `like` is None, all
+    nodes must be of one type. If nodes came and went, the result is cut to the most that existed at once.
     """
     kinds = sorted(_group_nodes_by_kind(load), key=len, reverse=True)
     for kind in kinds:
@@ -74,7 +73,7 @@ def pool_of_nodes_like(load: Load, like: str | None) -> tuple[int, ...]:
 
 
 def default_node_pool(load: Load) -> tuple[int, ...]:
-    """Return the node indexes of a plan in which no kind varies: as many as existed at one time."""
+    """Return the first node indexes, as many as ever existed at once. Used if no node count varies."""
     return _truncate_to_peak_node_count(load, range(len(load.nodes)))
 
 
@@ -104,8 +103,8 @@ def nodes_column_footnote(load: Load, pool: tuple[int, ...]) -> str | None:
     return " ".join(sentences) or None
 
 
-def nodes_for_run(load: Load, pool: tuple[int, ...], count: int) -> list[LoadNode]:
-    """Return all nodes, with `count` of `pool`: its first ones, then copies of them in the same racks."""
+def nodes_with_resized_pool(load: Load, pool: tuple[int, ...], count: int) -> list[LoadNode]:
+    """Return all nodes, with `pool` resized to `count` by dropping nodes or adding copies of them."""
     kept = set(pool[:count])
     gone = _all_nodes_of_pool_kind(load, pool) - kept
     nodes = [
@@ -160,7 +159,7 @@ def _node_kind_key(node: NodeFacts, selected: list[str]) -> Hashable:
 
 
 def _all_nodes_of_pool_kind(load: Load, pool: tuple[int, ...]) -> set[int]:
-    """`pool`, and the nodes of its kind that it lacks since they came later."""
+    """Return the node indexes in `pool`, plus those of nodes of the same type that were added later."""
     own, kinds = set(pool), _group_nodes_by_kind(load) if any(node.history for node in load.nodes) else ()
     return own.union(*(kind for kind in kinds if not own.isdisjoint(kind)))
 

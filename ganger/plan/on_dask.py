@@ -51,7 +51,7 @@ class DaskExecutor(Executor):
 
     @contextmanager
     def monitor_cluster(self, version: str) -> Iterator[Executor]:
-        """Yield this executor. Raises CannotPlan if the cluster lacks `version` or a worker, or is lost."""
+        """Yield this executor. Raises CannotPlan if Dask is lost, has no worker or another ganger version."""
         try:
             self._require_same_ganger_version(version)
             Thread(target=self._close_when_cluster_lost, daemon=True).start()
@@ -86,7 +86,7 @@ class DaskExecutor(Executor):
                 raise CannotPlan(f"{where} has {has}, but this is {version}")
 
     def _close_when_cluster_lost(self) -> None:
-        """Close the client of a cluster that is lost, which cancels the runs."""
+        """Poll the Dask cluster; once it is unreachable or has no worker, close the client and its tasks."""
         client, seen = self._client, monotonic()
         while not self._ended.wait(_POLL_S):
             try:

@@ -33,14 +33,14 @@ from ganger.plan.job_sets import (
 )
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.memory import require_memory_for_run
-from ganger.plan.node_pool import nodes_for_run, pool_has_node_changes
+from ganger.plan.node_pool import nodes_with_resized_pool, pool_has_node_changes
 from ganger.plan.queues.limits import unmodelled_queue_features
 from ganger.plan.run import RunFigures, simulate_load
 from ganger.plan.verdict import (
     GoalVerdict,
     notes_on_jobs_outside_goal,
     reasons_to_doubt_node_count,
-    record_comparison_notes,
+    simulation_accuracy_notes,
 )
 from ganger.plan.waits import GroupWaits, PodWaitTracker, WaitSeconds, summarize_waits, waits_by_group
 
@@ -48,7 +48,7 @@ _NEVER_MODELLED: Final = ("people who submit less when the cluster is full", "au
 
 
 class RunName(NamedTuple):
-    """The key of a run. With `as_recorded`, its nodes come and go, and `nodes` is the size of the pool."""
+    """The key of one simulation. If `as_recorded` is set, nodes are added and removed as in the log."""
 
     policy: str
     queues: str | None
@@ -68,13 +68,13 @@ class RecordedWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class GoalRecordedWaits(RecordedWaits, frozen=True, kw_only=True, rename="camel"):
-    """The recorded waits in a plan with a goal, with those of the jobs that the goal counts."""
+    """The real waits of all jobs, plus (`counted`) those of the jobs that the wait goal is about."""
 
     counted: SetWaits
 
 
 class UnchangedCluster(NamedTuple):
-    """The jobs, nodes and queues as they were, and the configuration that is most like their scheduler."""
+    """The baseline: the recorded jobs, nodes and queues, and the config closest to the real scheduler."""
 
     load: Load
     config: SchedulerConfigured
@@ -83,9 +83,9 @@ class UnchangedCluster(NamedTuple):
 class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The result of `ganger plan`: its simulations, sorted by nodes, policy and queues, and its verdicts.
 
-    `left_out` counts jobs by the reason. `not_modelled` is what no run knows of. A plan is not `complete` if
-    it was interrupted. `already_running` counts the jobs that ran when the load begins. They use capacity,
-    and have no wait.
+    `left_out` counts excluded jobs by reason. `not_modelled` lists what is not simulated. A plan is not
+    `complete` if it was interrupted. `already_running` counts the jobs that ran when the load begins. They
+    use capacity, and have no wait.
     """
 
     recorded: RecordedWaits | None
@@ -108,7 +108,7 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return whole
 
     def with_only_goal_job_waits(self) -> "CapacityPlan":
-        """Return a copy whose waits are those of the jobs that the goal counts, not of all jobs."""
+        """Return a copy whose wait statistics cover only the jobs that the wait goal is about."""
         was = self.recorded
         if isinstance(was, GoalRecordedWaits):
             was = RecordedWaits(
@@ -119,9 +119,9 @@ class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class _RunResult(NamedTuple):
-    """A simulation's result. With a goal, `replayed` compares it with the record for each set of jobs.
+    """A simulation's result. With a wait goal, `replayed` pairs its waits with the recorded ones.
 
-    `open_waits` names the jobs whose unknown waits could make this run miss the goal that it meets.
+    `open_waits` names the jobs whose full wait is unknown and could make the simulation miss the goal.
     """
 
     run: RunFigures
@@ -130,7 +130,7 @@ class _RunResult(NamedTuple):
 
 
 class _QueueVariant:
-    """The load with one set of queues, and the results of its runs. It has `sets` if there is a goal."""
+    """The jobs under one queue configuration, with simulation results. `sets` is None without a goal."""
 
     def __init__(self, load: Load, pool: tuple[int, ...], goal: WaitGoal | None) -> None:
         self.load = load
@@ -150,7 +150,7 @@ class _QueueVariant:
 class CapacityPlanner:
     """Simulates `load` under `policies` (by name), varying the number of the nodes in `pool`.
 
-    `with_queues` has the load with each set of queues, by the name of the set. Waits are grouped `by` that.
+    `with_queues` maps the name of each queue configuration to its load. `by` is the key for grouping waits.
     """
 
     def __init__(
@@ -176,15 +176,16 @@ class CapacityPlanner:
         self._done = 0
 
     def execute_runs(self, wanted: Iterable[RunName]) -> None:
-        """Execute the `wanted` runs, except those that have a result."""
+        """Run the given simulations, skipping those that already have a result."""
         self._execute_missing_runs(self._variants, wanted)
 
     def search_node_counts_for_goal(
         self, series: Sequence[tuple[str, str | None]], unchanged: UnchangedCluster | None = None
     ) -> None:
-        """Make runs until it is known how many nodes meet the goal, for each policy and queues in `series`.
+        """Search the fewest nodes that meet the wait goal, for each (policy, queues) pair in `series`.
 
-        If a run of the `unchanged` cluster is far from the record, no number is called enough.
+        If simulating the `unchanged` cluster gives waits far from the real ones, the result is only an
+        estimate.
         """
         goal, variants = self._goal, self._variants
         assert goal is not None
@@ -203,7 +204,7 @@ class CapacityPlanner:
         alone = self._node_counts_for_gpu_jobs_only(goal, for_all)
         # 3. Whether the runs can know.
         compared = None if unchanged is None else self._compare_baseline_with_record(unchanged)
-        on_record = list(record_comparison_notes(goal, compared)) if self._load.is_recorded else []
+        on_record = list(simulation_accuracy_notes(goal, compared)) if self._load.is_recorded else []
         for each in series:
             policy, queues = each
             variant, node_count = (
@@ -245,7 +246,10 @@ class CapacityPlanner:
         is_met: Callable[[GoalRun], bool],
         most: int,
     ) -> dict[tuple[str, str | None], int | None]:
-        """Return the fewest sufficient nodes for each of `series`, which needs a run; None above `most`."""
+        """Return the fewest nodes that meet the goal for each (policy, queues); None if above `most`.
+
+        Each pair must already have one simulation result.
+        """
 
         def goal_met_by_node_count(policy: str, queues: str | None) -> dict[int, bool]:
             return {nodes: is_met(run) for nodes, run in variants[queues].runs_by_node_count(policy).items()}
@@ -261,9 +265,7 @@ class CapacityPlanner:
     def _node_counts_for_gpu_jobs_only(
         self, goal: WaitGoal, node_counts: Mapping[tuple[str, str | None], int | None]
     ) -> dict[tuple[str, str | None], int | None]:
-        """The nodes that would do without the jobs that have no GPUs, where they are fewer than
-        `node_counts`.
-        """
+        """Return the node counts needed if only GPU jobs ran, where they are below `node_counts`."""
         variants: dict[str | None, _QueueVariant] = {}
         for queues, variant in self._variants.items():
             if (sets := variant.sets) is not None and sets.counts_gpu_jobs and sets.without_gpus:
@@ -277,7 +279,7 @@ class CapacityPlanner:
         return self._search_fewest_nodes(variants, series, goal.is_met_by, 0)
 
     def _compare_baseline_with_record(self, unchanged: UnchangedCluster) -> tuple[RealAndRunWaits, ...]:
-        """Compare a run of the `unchanged` cluster with the record. An earlier such run is reused."""
+        """Return the real and the simulated waits of the unchanged cluster, reusing a run if possible."""
         wanted = RunName("", None, len(self._pool), pool_has_node_changes(unchanged.load, self._pool))
         for variant in self._variants.values():
             for name, result in variant.results.items() if variant.load == unchanged.load else ():
@@ -285,7 +287,7 @@ class CapacityPlanner:
                 if has_its_nodes and self._policies[name.policy] == unchanged.config:
                     return result.replayed
         variant = _QueueVariant(unchanged.load, self._pool, self._goal)
-        self._submit_and_collect([(variant, wanted, unchanged.config)])
+        self._run_simulations_in_parallel([(variant, wanted, unchanged.config)])
         return variant.results[wanted].replayed
 
     def _execute_missing_runs(
@@ -293,11 +295,13 @@ class CapacityPlanner:
     ) -> None:
         new = {name for name in wanted if name not in variants[name.queues].results}
         in_turn = sorted(new, key=self._run_sort_key)  # the slowest first
-        self._submit_and_collect(
+        self._run_simulations_in_parallel(
             [(variants[name.queues], name, self._policies[name.policy]) for name in in_turn]
         )
 
-    def _submit_and_collect(self, runs: Sequence[tuple[_QueueVariant, RunName, SchedulerConfigured]]) -> None:
+    def _run_simulations_in_parallel(
+        self, runs: Sequence[tuple[_QueueVariant, RunName, SchedulerConfigured]]
+    ) -> None:
         total, submit = self._done + len(runs), self._executor.submit
         self._progress(self._done, total)
         try:
@@ -348,7 +352,7 @@ def _execute_run(
     ends: list[tuple[Mapping[int, int], PodWaitTracker]] = []
     run = simulate_load(
         load,
-        load.nodes if name.as_recorded else nodes_for_run(load, pool, name.nodes),
+        load.nodes if name.as_recorded else nodes_with_resized_pool(load, pool, name.nodes),
         config,
         policy=name.policy,
         count=name.nodes,
@@ -395,7 +399,7 @@ def _recorded_waits(load: Load, by: str, sets: JobSets | None) -> RecordedWaits:
 
 
 def _peak_pod_count(load: Load) -> int:
-    """Return the most Pods at once if none waits. With a node for each, more nodes cannot help."""
+    """Return the peak number of concurrent Pods if no job waits: an upper bound on useful nodes."""
     ends: list[tuple[int, int]] = []
     most = now = 0
     for job in load.jobs:

@@ -36,10 +36,11 @@ _DEFAULT_RUN_TIME_S: Final = 3600
 
 @dataclass(eq=False, slots=True)
 class ObservedPodLife:
-    """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have.
+    """The lifetime of one recorded Pod. `template` is None if the Pod cannot be simulated.
 
-    It is `ready` when it exists without gates. One that `was_found` on a node is ready since its start.
-    `group` stays when a terminating Pod leaves its gang. `leads_in` is the label of a leader's own domain.
+    `ready_us` is when it first existed without scheduling gates, or its start time if it already had a node
+    when first seen (`was_found`). `group` stays set when a terminating Pod leaves its gang. For a leader Pod,
+    `leads_in` is the topology key that its followers must share.
     """
 
     pod: objects.Pod
@@ -71,7 +72,7 @@ class ObservedPodLife:
 
 
 class RecordedJobs:
-    """Builds the jobs of a log that is read from `begin` to `end`. `lives` are the Pods of all its jobs."""
+    """Builds jobs to simulate from a log between `begin` and `end`. `lives` are all the jobs' Pods."""
 
     def __init__(
         self, lives: Iterable[ObservedPodLife], templates: TemplateIndex, begin: int, end: int
@@ -85,7 +86,7 @@ class RecordedJobs:
         self._medians = {like: median_low(each) for like, each in times.items()}
 
     def build_job(self, row: JobRow, lives: list[ObservedPodLife]) -> LoadJob | None:
-        """Build the job of `row`; None if it never had the Pods that it needs without gates."""
+        """Build a job to simulate from a report row; None if it never had enough ungated Pods."""
         begin, needs = self.begin, row.needs
         lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
         if not lives:
@@ -152,7 +153,7 @@ class RecordedJobs:
             if is_measured and life.bound_us and life.ended_us and run_us and not life.is_cut:
                 # What it was seen to run is not cut short: that includes its stop, and its successors.
                 limit_s = max(limit_s, run_us // SECOND + 1)
-            template = self._templates.number_with_deadline(template, limit_s)
+            template = self._templates.index_of_copy_with_deadline(template, limit_s)
         group = numbers[life.groups[-1][0].subject] if life.groups else None
         node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
         return LoadPods(
@@ -160,7 +161,7 @@ class RecordedJobs:
         )
 
     def _estimate_run_time(self, life: ObservedPodLife) -> int | None:
-        """Return a Pod's run time; None: for ever. If unknown, the median of similar ended Pods."""
+        """Return a Pod's run time in µs (if unknown, the median of similar Pods); None if it never ends."""
         if life.pod.run_us is not None:
             return life.pod.run_us
         if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
@@ -187,9 +188,9 @@ def _was_abandoned_before_start(life: ObservedPodLife, complete: int, row: JobRo
 def _drop_replacement_pods(
     members: list[ObservedPodLife], later: list[ObservedPodLife]
 ) -> list[ObservedPodLife]:
-    """Return the `later` Pods without those that replace a preempted or ended member.
+    """Return the Pods in `later`, minus those that replace a preempted or ended Pod in `members`.
 
-    A replaced member gets the end, or the run time, of its replacement.
+    Updates each replaced Pod with the end time, or the run time, of its replacement.
     """
     leaving: dict[str | None, list[tuple[int, int]]] = {}
     for number, member in enumerate(members):

@@ -57,7 +57,7 @@ def read_load_from_store(cluster: Cluster, since: Moment | None, until: Moment |
 
 
 class LoadBuilder:
-    """Makes a load from the events after `state`, of the jobs that are submitted up to `until`."""
+    """Builds the nodes and jobs to simulate from log events. Jobs submitted after `until` are ignored."""
 
     def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
         self._cluster, self._state, self._until = cluster, state, until
@@ -82,7 +82,7 @@ class LoadBuilder:
     def apply_event(self, event: ev.Event) -> None:
         payload, state = event.payload, self._state
         if isinstance(payload, ev.PodDeleted) and payload.key in self._lives:
-            self._update_job_and_deadline(self._lives[payload.key])
+            self._refresh_pod_job_and_deadline(self._lives[payload.key])
         self._tracker.fold_events((event,))
         self._queues.apply_event(payload)
         self._workloads.apply_event(payload)
@@ -139,7 +139,7 @@ class LoadBuilder:
         life, pod = self._lives.get(key), self._state.pods.get(key)
         if life is None:
             return
-        self._update_job_and_deadline(life)
+        self._refresh_pod_job_and_deadline(life)
         if pod is None or pod.terminal or pod.deletion is not None:
             life.leaves_us = min(life.leaves_us, at)
         if pod is not None and not pod.terminal:  # an eviction can be called off
@@ -164,7 +164,7 @@ class LoadBuilder:
             life.bound_us = at
             self._pin_leader_to_domain(life, pod.bound_to)
 
-    def _update_job_and_deadline(self, life: ObservedPodLife) -> None:
+    def _refresh_pod_job_and_deadline(self, life: ObservedPodLife) -> None:
         """Look up a Pod's job and deadline again: objects arrive in any order, so they can change."""
         life.job = self._tracker.row_id_of(life.pod) or life.job
         life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
@@ -199,7 +199,7 @@ class LoadBuilder:
 
     def build_load(self, begin: int) -> Load:
         for life in self._lives.values():
-            self._update_job_and_deadline(life)
+            self._refresh_pod_job_and_deadline(life)
         jobs, left_out, without_gpus = self._build_jobs(begin)
         # After the window, nodes matter only to the jobs that still wait.
         starts = (job.submitted_us + (job.waited_us or 0) for job in jobs)
@@ -222,7 +222,7 @@ class LoadBuilder:
         )
 
     def _build_jobs(self, begin: int) -> tuple[list[LoadJob], Counter[str], Counter[str]]:
-        """Return the jobs, counts of left-out jobs by reason, and those counts for jobs without GPUs."""
+        """Return the jobs, the excluded jobs counted by reason, and the same counts for non-GPU jobs."""
         rows = {
             row.id: row for row in (*self._tracker.pop_closed_rows()[0], *self._tracker.rows_of_open_jobs())
         }
@@ -276,7 +276,7 @@ class LoadBuilder:
 
 
 def scheduler_config_of_store(state: State) -> ev.SchedulerConfigured:
-    """Return the cluster's configuration for the default scheduler; the defaults if others schedule it."""
+    """Return the stored scheduler config, renamed to the default scheduler; defaults if only observed."""
     if state.is_observe_only:
         return ev.SchedulerConfigured()
     profile = state.config.profile_of((state.schedules or state.config.scheduler_names)[0])
@@ -288,7 +288,7 @@ def scheduler_config_of_store(state: State) -> ev.SchedulerConfigured:
 
 
 class _NodeVersion(NamedTuple):
-    """A version of a node from the time `at` on, with its count of `pods`. No `facts`: deleted."""
+    """A node as of time `at`, with its number of Pods. `facts` is None if the node was deleted."""
 
     at: int
     facts: NodeFacts | None
@@ -321,7 +321,7 @@ class RecordedNodes:
             versions.append(_NodeVersion(at, facts, record.manifest, pods))
 
     def record_daemon_pod(self, node: str, owner: str, template: int | None) -> None:
-        """Record that the DaemonSet `owner` has a Pod of `template` on `node`; None: no longer."""
+        """Record that the DaemonSet `owner` has a Pod on `node`. A `template` of None removes that Pod."""
         daemons = self._daemons.setdefault(node, {})
         if template is None:
             daemons.pop(owner, None)
@@ -331,7 +331,7 @@ class RecordedNodes:
             self._most_daemons[node] = tuple(daemons.values())
 
     def build_nodes(self, cluster: Cluster, begin: int, last: int) -> tuple[LoadNode, ...]:
-        """Return the nodes with their changes up to `last`. One older than `begin` is there at the start."""
+        """Return the nodes with their changes up to time `last`. Those older than `begin` start at once."""
         kept = {name: [x for x in versions if x.at <= last] for name, versions in self._versions.items()}
         found = cluster.manifests_at([x.position for versions in kept.values() for x in versions if x.facts])
         manifests = {position: canonical_json(manifest) for position, manifest in found.items()}
@@ -372,7 +372,7 @@ _KINDS: Final = {each.name: each.kind.name for each in KUEUE_KINDS if each is no
 
 
 class RecordedQueues:
-    """Tracks Kueue's objects in `state`. Kueue can add the `node_labels` to the selector of a Pod."""
+    """Tracks changes of Kueue's objects. `node_labels` are keys that Kueue may add to a nodeSelector."""
 
     def __init__(self, state: State) -> None:
         self.node_labels: set[str] = set()
@@ -397,7 +397,7 @@ class RecordedQueues:
                 pass
 
     def changes_by_time(self, begin: int) -> tuple[KueueChange, ...]:
-        """Return the changes by time. An object older than `begin` counts from then, even if listed later."""
+        """Return the changes in time order. Objects created before `begin` are backdated to `begin`."""
         dated = (
             KueueChange(begin if created <= begin else each.at_us, each.kind, each.key, each.manifest)
             for created, each in self._changes

@@ -43,10 +43,10 @@ _REQUEUE_US: Final = SECOND
 
 @dataclass(eq=False, slots=True)
 class RecordedWorkload:
-    """A Workload, as it was when it was first admitted or last waited. `job` is the id of its row.
+    """A recorded Kueue Workload, as of its first admission, or its last version if it had none.
 
-    `evictions` are when each began and when the quota was free. In `pauses` a user had deactivated or gated
-    it.
+    `job` is the id of its job's row in the report. `evictions` are [start, quota released] times. `pauses`
+    are the [start, end] times during which a user had deactivated or gated it.
     """
 
     found: ReadObject
@@ -84,7 +84,7 @@ class RecordedWorkload:
         return bool(self.pauses) and self.pauses[-1][1] == LATEST
 
     def pods_of_last_run(self) -> list[ObservedPodLife]:
-        """The Pods of its last run. Marks those that an eviction has cut short, unless it ended the job."""
+        """Return the Pods of the Workload's last run. Sets `is_cut` on Pods that an eviction interrupted."""
         ends = [free for _, free in self.evictions[: -1 if self.is_paused else None]]
         runs: dict[int, list[ObservedPodLife]] = {}
         for life in (each for each in self.lives if each.ready_us < LATEST):
@@ -94,7 +94,7 @@ class RecordedWorkload:
 
 
 class RecordedWorkloads:
-    """Tracks the Workloads in the State of `tracker`. `limits` are what a run cannot know of its jobs."""
+    """Tracks the Kueue Workloads in a log. `limits` collects notes on what cannot be simulated."""
 
     def __init__(
         self, tracker: JobTracker, templates: TemplateIndex, group_template: Callable[[objects.Group], int]
@@ -134,7 +134,7 @@ class RecordedWorkloads:
     def workloads_by_job(
         self, lives_of: Mapping[str | None, list[ObservedPodLife]]
     ) -> dict[str | None, list[RecordedWorkload]]:
-        """Return the Workloads of each row, with their Pods. Call it last: it changes the State."""
+        """Return the Workloads, with their Pods, by job id. Call it last: it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
         self._reading = ParsedKueueObjects(self._state)
         by_job: dict[str | None, list[RecordedWorkload]] = {}
@@ -151,7 +151,7 @@ class RecordedWorkloads:
     def _assign_pods_to_workloads(
         self, some: list[RecordedWorkload], lives: list[ObservedPodLife]
     ) -> list[RecordedWorkload]:
-        """Return the job's Workloads that count. One that left without Pods was recreated, or is past."""
+        """Assign a job's Pods to its Workloads. Return the Workloads, except obsolete ones without Pods."""
         by_key: dict[str, list[RecordedWorkload]] = {}
         for each in some:
             by_key.setdefault(each.groups[0][0].key if each.groups else "", []).append(each)
@@ -174,7 +174,10 @@ class RecordedWorkloads:
     def build_job(
         self, queued: RecordedWorkload, row: JobRow, recorded: RecordedJobs, labels: set[str]
     ) -> LoadJob | str:
-        """Build a Workload's job, or return why it is left out. `labels`: those Kueue adds to selectors."""
+        """Build the job to simulate for a Workload, or return a text on why it is excluded.
+
+        `labels` are the node labels that Kueue adds to nodeSelectors.
+        """
         workload, begin = self._reading.objects.workloads[_workload_id(queued)], recorded.begin
         counts = workload.reservation.counts if workload.reservation else {}
         sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
@@ -193,7 +196,7 @@ class RecordedWorkloads:
         added = labels.difference(*(each.node_selector for each in sets))
         for life in lives:
             assert life.template is not None
-            life.template = self._templates.number_without_selectors(life.template, added)
+            life.template = self._templates.index_of_copy_without_labels(life.template, added)
         bound = _time_of_nth_binding(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
         # A Pod that got its node early has waited for the others, unless one ended before all had nodes.
         together = all((life.ended_us or LATEST) > (bound or 0) for life in lives)
@@ -241,7 +244,7 @@ class RecordedWorkloads:
     def _pods_from_templates(
         self, queued: RecordedWorkload, workload: KueueWorkload
     ) -> Iterator[ObservedPodLife]:
-        """Yield Pods for a Workload that had none. Like admitted Pods, they tolerate flavors' taints."""
+        """Yield Pods built from a Workload's pod sets, with the tolerations of all flavors."""
         state, flavors = self._state, self._reading.objects.flavors.values()
         tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
         for pods, written in zip(workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False):
@@ -266,7 +269,7 @@ class RecordedWorkloads:
     def _measure_delays(
         self, queued: RecordedWorkload, row: JobRow, job: LoadJob, lives: list[ObservedPodLife]
     ) -> dict[str, int]:
-        """Return one job's delays by their names in `KueueDelays`, and add them to the samples."""
+        """Return one job's controller delays by `KueueDelays` field, and store them for the medians."""
         delays, ended = (
             {"admit_us": queued.created - row.created},
             max(life.ended_us or LATEST for life in lives),
@@ -281,7 +284,7 @@ class RecordedWorkloads:
         return delays
 
     def median_delays(self) -> KueueDelays:
-        """Return the median delays of Kueue's steps. Without evictions, one takes as long as a release."""
+        """Return the median delay of each Kueue step. The eviction delay defaults to the release delay."""
         known = {name: max(median_low(each), 0) for name, each in self._samples.items() if each}
         return KueueDelays(**{"evict_us": known.get("release_us", 0), **known}, requeue_us=_REQUEUE_US)
 
@@ -296,6 +299,6 @@ def _set_end_of_last_period(periods: list[list[int]], at: int) -> None:
 
 
 def _time_of_nth_binding(lives: list[ObservedPodLife], needs: int) -> int | None:
-    """Return when `needs` of the Pods had got nodes; None if fewer did."""
+    """Return the time at which the number of bound Pods reached `needs`; None if it never did."""
     times = sorted(each.bound_us for each in lives if each.bound_us is not None)
     return times[needs - 1] if 0 < needs <= len(times) else None

@@ -7,7 +7,7 @@ doubles its backoff, which decides who gets the next free node. But a run reads 
 So an entity is only moved in the queue (`simulate_repeated_refusal`) if both of these are true:
 
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
-- A refusal would be the only effect of the attempt (`_can_only_be_refused`).
+- A refusal would be the only effect of the attempt (`_refusal_has_no_side_effects`).
 
 Equal entities are moved together (`EqualEntityBuckets`). Every other attempt is made.
 A test compares the bindings with those of the plain Worker.
@@ -46,9 +46,9 @@ from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Wo
 
 
 class UnloggedCluster:
-    """An in-memory cluster without an event log. `manifests` has what its owner stores, by position.
+    """An in-memory cluster without an event log. The caller fills `manifests`, by event position.
 
-    `before_fold` gets each batch before the State does.
+    The hook `before_fold` is called with each batch of events before they are applied to the State.
     """
 
     is_observed = False
@@ -119,7 +119,10 @@ class CertainRefusal(NamedTuple):
 
 @dataclass(eq=False, slots=True)
 class _Bucket:
-    """Equal `entities` in order. The bucket was refused `times`; each has `counted` some of these."""
+    """Identical unschedulable Pods or groups, in queue order.
+
+    `times` counts the bucket's failed attempts; `counted` is how many were already added to each entity.
+    """
 
     asks: RefusedRequest
     entities: deque[Entity] = field(default_factory=deque)
@@ -130,7 +133,7 @@ class _Bucket:
 class EqualEntityBuckets:
     """Buckets of equal refused Pods or groups, of which only the first stays in the scheduling queue.
 
-    `requeue_affected` must see all events before they are folded.
+    Call `requeue_affected` with all events before they are applied to the State.
     """
 
     def __init__(self, state: State) -> None:
@@ -143,13 +146,13 @@ class EqualEntityBuckets:
         return entity.name in self._line_of
 
     def refuse_without_attempt(self, refused: CertainRefusal, now: int, is_calm: Callable[[], bool]) -> int:
-        """Repeat the refusal of a due entity, if possible with its bucket. Return how many were refused.
+        """Mark a Pod or group unschedulable again, with its whole bucket if possible. Return the count.
 
-        `is_calm` returns whether nothing but decisions would happen at `now`.
+        `is_calm` returns whether scheduling decisions are the only work due at `now`.
         """
         entity, asks, pods = refused
         bucket = self._line_of.get(entity.name)
-        if bucket is not None and not (is_calm() and self._pop_head_and_check_all_next(bucket, now)):
+        if bucket is not None and not (is_calm() and self._dequeue_and_check_bucket_next(bucket, now)):
             self.detach_from_bucket(entity)
             bucket = None
         simulate_repeated_refusal(self._state, entity, pods, asks, now)
@@ -190,7 +193,7 @@ class EqualEntityBuckets:
             self.detach_from_bucket(bucket.entities[0])
 
     def _copy_queue_state_from_head(self, bucket: _Bucket, entity: Entity) -> Entity:
-        """`entity`, with the fields that it would have if it had stayed in the queue."""
+        """Update the attempts and backoff of `entity` as if it had stayed in the queue, and return it."""
         state, first = self._state, bucket.entities[0]
         missed, bucket.counted[entity.name] = bucket.times - bucket.counted[entity.name], bucket.times
         entity.attempts += missed
@@ -201,8 +204,8 @@ class EqualEntityBuckets:
         entity.wakes_on, entity.woken = first.wakes_on, first.woken
         return entity
 
-    def _pop_head_and_check_all_next(self, bucket: _Bucket, now: int) -> bool:
-        """Whether no other entity is due before the bucket's last. Drops its first from the queue."""
+    def _dequeue_and_check_bucket_next(self, bucket: _Bucket, now: int) -> bool:
+        """Dequeue the bucket's head; return whether the whole bucket precedes all else that is due."""
         queue, last = self._state.queue, self._copy_queue_state_from_head(bucket, bucket.entities[-1])
         queue.drop(bucket.entities[0].name)
 
@@ -215,7 +218,7 @@ class EqualEntityBuckets:
         )
 
     def _may_share_bucket(self, earlier: CertainRefusal, later: CertainRefusal) -> bool:
-        """Whether `later` is equal to `earlier` and next in order. No event has come between the two."""
+        """Return whether two consecutive refusals are of identical entities, in arrival order."""
         (first, asks, pods), (entity, own_asks, own_pods) = earlier, later
         if asks != own_asks or first.timestamp != entity.timestamp or self._state.queue.by_clock:
             return False
@@ -237,7 +240,7 @@ class EqualEntityBuckets:
         return now == later and not entity.is_short and (entity.is_pod or entity.kind == POD_GROUP)
 
     def _merge_buckets(self, first: Entity, entity: Entity, asks: RefusedRequest) -> None:
-        """Put the bucket of `entity` behind that of `first`. The entities of the smaller bucket move."""
+        """Append the bucket of `entity` to the bucket of `first`, moving the smaller one's entries."""
         front, back = (
             self._line_of.get(each.name) or self._new_bucket(each, asks) for each in (first, entity)
         )
@@ -257,7 +260,7 @@ class EqualEntityBuckets:
 
 
 def _share_one_peer_key(pods: Sequence[Pod]) -> bool:
-    """Whether the Pods have equal `peer` keys, which `RefusedRequest` does not record."""
+    """Return whether all Pods have the same `spec.peer`, which `RefusedRequest` does not compare."""
     return len({pod.spec.peer for pod in pods}) <= 1
 
 
@@ -275,9 +278,9 @@ def _sole_entity_affected_by(payload: ev.Payload) -> str | None:
 
 
 class SkippingWorker(Worker):
-    """A Worker that skips attempts that are certain to be refused. It ignores `Limits.seconds`.
+    """A scheduler Worker that skips attempts that are certain to fail. It ignores `Limits.seconds`.
 
-    `has_writes` returns whether the owner would append something after the present step.
+    `has_writes` returns whether the caller has events to append after the current step.
     """
 
     skipped = skipped_at = 0
@@ -301,10 +304,10 @@ class SkippingWorker(Worker):
         return self._kubelet.next_due(self.cluster.state)
 
     def start_pod_without_event(self, pod: Pod, highest_priority: int) -> None:
-        """Start `pod`, which has just been bound, without an event, unless a decision could notice that.
+        """Mark a newly bound Pod as Running without an event, if that cannot change any decision.
 
-        The kubelet would start it after this run of decisions. Until then, the missing start time matters to
-        the order of victims and to a deadline. And a start time has whole seconds, unlike a binding.
+        Normally the kubelet starts it after the current batch of decisions. The shortcut is not taken if the
+        Pod has a deadline, could be preempted, or is bound between whole seconds.
         """
         state, now = self.cluster.state, self.cluster.clock.now()
         if (
@@ -316,7 +319,7 @@ class SkippingWorker(Worker):
             self._kubelet.plan_transition(state, pod.key)
 
     def _decide_under_policy(self, state: State, now: int) -> bool:
-        """Make the due decisions under a policy, without looking for one where there can be none."""
+        """Make the due decisions under a scheduling policy such as `gpu`; return whether there were any."""
         if self._idle == (state.position, now) or not (state.queue.entities or state.gpu.holds):
             return False
         decision = decide(state, now)
@@ -333,7 +336,7 @@ class SkippingWorker(Worker):
         return True
 
     def schedule_due_entities(self) -> bool:
-        """Make the due decisions. Nodes act between two runs of them, so stop exactly where Worker does."""
+        """Make one batch of scheduling decisions, ending where `Worker` would. False if none was due."""
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
             return self._decide_under_policy(state, now)
@@ -345,9 +348,9 @@ class SkippingWorker(Worker):
         may_fit = _cached_may_fit_function(state)
         while entity is not None:
             if (refused := _find_certain_refusal(state, entity, may_fit)) is not None:
-                count = self.equal.refuse_without_attempt(refused, now, self._has_only_decisions_due)
+                count = self.equal.refuse_without_attempt(refused, now, self._is_only_scheduling_due)
                 self.skipped, self.skipped_at = self.skipped + count, now
-                decisions, events = self._limits_left_after_refusals(count, decisions, events)
+                decisions, events = self._remaining_batch_budget(count, decisions, events)
             else:
                 self.equal.detach_from_bucket(entity)
                 decision = decide_for(state, entity, now)
@@ -358,14 +361,14 @@ class SkippingWorker(Worker):
             entity = state.queue.next_entity_to_try(now) if decisions > 0 and events > 0 else None
         return True
 
-    def _has_only_decisions_due(self) -> bool:
-        """Whether nothing would happen between this run of decisions and the next."""
+    def _is_only_scheduling_due(self) -> bool:
+        """Return whether no kubelet, controller or write is due before the next batch of decisions."""
         due = earliest_time(self.next_pod_start_or_end_time(), next_bind_deadline(self.cluster.state))
         is_due = due is not None and due <= self.cluster.clock.now()
         return not (is_due or self._controllers.has_work or self._has_writes())
 
-    def _limits_left_after_refusals(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
-        """The decisions and events that a run has left after `refusals`, which may span several runs."""
+    def _remaining_batch_budget(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
+        """Return how many decisions and events the current batch may still have after skipped attempts."""
         if (beyond := refusals - min(decisions, events)) <= 0:
             return decisions - refusals, events - refusals
         in_last_run = (beyond - 1) % min(self.limits.decisions, self.limits.events) + 1
@@ -382,19 +385,19 @@ def _cached_may_fit_function(state: State) -> Callable[[Demand], bool]:
 def _find_certain_refusal(
     state: State, entity: Entity, may_fit: Callable[[Demand], bool]
 ) -> CertainRefusal | None:
-    """The refusal that an attempt of `entity` would repeat; None if that takes an attempt."""
+    """Return a CertainRefusal if retrying `entity` is sure to fail again; None if it must be tried."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
         return None
     pods, asks = list(state.pending_pods_of(entity)), state.queue.last_refused_request(entity)
-    if asks.demand is None and _can_only_be_refused(state, entity, pods):
+    if asks.demand is None and _refusal_has_no_side_effects(state, entity, pods):
         asks = asks._replace(demand=demand_of(state, entity))
     if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):
         return None
     return CertainRefusal(entity, asks, pods)
 
 
-def _can_only_be_refused(state: State, entity: Entity, pods: Sequence[Pod]) -> bool:
-    """Whether an attempt of the refused and unchanged `entity` does nothing else if it finds no room."""
+def _refusal_has_no_side_effects(state: State, entity: Entity, pods: Sequence[Pod]) -> bool:
+    """Return whether another failed attempt to schedule `entity` would have no side effects."""
     if any(pod.nominated is not None or pod.deletion is not None for pod in pods):
         return False  # it could lose a nominated node, or wait for victims there
     if entity.is_pod:

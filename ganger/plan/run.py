@@ -39,11 +39,11 @@ from ganger.worker.cycle_worker import earliest_time
 
 
 class RunFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The result of a run of `jobs` under `policy` with so many `nodes`.
+    """The statistics of one simulation, for one policy and node count.
 
-    `gpu_use` is the used part of the GPU time from the run's first event to its last; None without any.
-    With `nodes_as_recorded`, the nodes came and went, and there were at most so many.
-    `preemptions` counts each time at which Kueue or the scheduler took Pods from a job.
+    `gpu_use` is the fraction of GPU time in use from the first event to the last; None without GPUs. If
+    `nodes_as_recorded` is set, nodes came and went, and `nodes` is their peak count. `preemptions` counts how
+    often Kueue or the scheduler evicted Pods of a job.
     """
 
     policy: str
@@ -73,7 +73,7 @@ def simulate_load(
 ) -> RunFigures:
     """Simulate `load` on `nodes`. `policy` and `count` only label the result; `by` groups its waits.
 
-    `on_end` gets the microseconds that each job has waited until its start, by its index in `load.jobs`.
+    `on_end` is called with each started job's wait (µs, by index in `load.jobs`) and the Pods' waits.
     """
     load = load if config.gpu is not None else ungroup_kueue_gangs(load)
     running = RunController(load, nodes, config)
@@ -108,7 +108,7 @@ def simulate_load(
 
 
 def _with_submission_at_creation(job: LoadJob) -> LoadJob:
-    """Return `job`, submitted at its creation if Kueue has yet to admit it."""
+    """Return `job` with its submission time set to its creation time, if it must pass Kueue first."""
     if job.workload is None or has_pods_on_nodes(job):
         return job
     return msgspec.structs.replace(job, submitted_us=job.created_us)
@@ -124,8 +124,8 @@ def _with_submission_at_creation(job: LoadJob) -> LoadJob:
 class _ActiveJob(SimulatedJob):
     """A job that was submitted and has not ended. `groups` are the names of its groups.
 
-    `pods` are its Pods so far, by key. So many of each template are `left` to end, also the later ones.
-    It is `gathering` from the creation of its Pods until those that it needs have nodes.
+    `pods` are its Pods so far, by key. `left` counts its unfinished and future Pods by template.
+    `is_gathering` is True until enough of its Pods have nodes.
     """
 
     job: LoadJob
@@ -139,7 +139,7 @@ class _ActiveJob(SimulatedJob):
 
 
 class RunController(JobController[_ActiveJob]):
-    """Drives the jobs of one run. `waits` has the microseconds of each started job, by its number."""
+    """Drives the jobs of one simulation. `waits` maps each started job's index to its wait in µs."""
 
     def __init__(self, load: Load, nodes: Sequence[LoadNode], config: ev.SchedulerConfigured) -> None:
         clock = VirtualClock(load.begin_us)
@@ -186,7 +186,7 @@ class RunController(JobController[_ActiveJob]):
                 self._admissions.reclaim_quota(number, active.left, now)
 
     def finish(self) -> int:
-        """Do all that happens after the last submission. Returns the time of the last event."""
+        """Run the simulation to its end after the last submission. Return the time of the last event."""
         self._all_have_come = True
         self.run_until(None)
         self.attempts += self._skipping.skipped
@@ -206,7 +206,7 @@ class RunController(JobController[_ActiveJob]):
                 self._append_follow_up_events()
             self._nodes.delete_drained_nodes()
             if self._later and self._later[0][0] <= now:
-                self._add_later_pods()
+                self._create_next_delayed_pods()
                 continue
             later = self._later[0][0] if self._later else None
             due = earliest_time(
@@ -215,12 +215,12 @@ class RunController(JobController[_ActiveJob]):
                 self.withdrawals.next_deletion_time(),
                 self._admissions.next_due(),
             )
-            if due is not None or not self._is_stuck_for_removed_nodes():
+            if due is not None or not self._needs_removed_nodes_back():
                 return earliest_time(due, self._worker.next_due())
             self._nodes.restore_all_nodes()
 
-    def _is_stuck_for_removed_nodes(self) -> bool:
-        """Whether nothing will come or end any more, while Pods wait that had a node in the record."""
+    def _needs_removed_nodes_back(self) -> bool:
+        """Return whether the simulation has no work left, while Pods that really had a node still wait."""
         if (
             not (self._all_have_come and self._nodes.can_come_back)
             or self._skipping.next_pod_start_or_end_time() is not None
@@ -271,7 +271,7 @@ class RunController(JobController[_ActiveJob]):
         for index, pods in enumerate(active.job.later):
             heappush(self._later, (now + pods.after_us, active.number, index, active))
 
-    def _add_later_pods(self) -> None:
+    def _create_next_delayed_pods(self) -> None:
         _, _, index, active = heappop(self._later)
         pods = active.job.later[index]
         self._cluster.append([self._new_pod_event(active, pods) for _ in range(pods.count)])
@@ -334,7 +334,7 @@ class RunController(JobController[_ActiveJob]):
         return added
 
     def _can_use_recorded_node(self, node: str, pods: LoadPods) -> bool:
-        """Whether the run has `node`, and has not given away the capacity for one of `pods`."""
+        """Return whether `node` exists in the simulation and still has capacity for one of `pods`."""
         nodes = self._state.nodes
         if node not in self._chosen or node not in nodes:
             return node in nodes

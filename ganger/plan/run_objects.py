@@ -17,9 +17,10 @@ _encode: Final = msgspec.json.Encoder().encode
 
 
 class RunObjects:
-    """Builds the events for a run's Pods and groups. Jobs in one gang share their groups.
+    """Builds the events that add and delete a simulation's Pods and groups.
 
-    Such groups stay until the last job has gone. `templates` can grow.
+    Jobs in one gang share their groups, which are deleted with the last such job. The caller may append to
+    `templates`.
     """
 
     def __init__(self, templates: Sequence[LoadTemplate]) -> None:
@@ -58,7 +59,7 @@ class RunObjects:
     def pod_added_event(
         self, name: str, pods: LoadPods, group: str | None, node: str | None, now: int
     ) -> ev.PodAdded:
-        """Build the event for one of `pods`. One that ran and has lost its `node` gets its remaining time."""
+        """Build a PodAdded event. A started Pod that has no `node` now gets only its remaining run time."""
         template, run_us = self._templates[pods.template], pods.run_us
         if node is None and pods.started_us is not None and run_us is not None:
             run_us = max(run_us - (now - pods.started_us), 0)
@@ -75,7 +76,7 @@ class RunObjects:
 
 
 def unique_object_name(job: LoadJob, number: int, index: int, *, is_member: bool = False) -> str:
-    """A unique name for a group or a Pod. It sorts like the name in `simulate`, as names decide ties."""
+    """Return a unique Pod or group name that sorts as in `ganger simulate`, since names break ties."""
     name = job.name.rpartition("/")[2]
     return f"{name}-{index} {number}" if is_member else f"{name} {number}-{index}"
 

@@ -33,7 +33,10 @@ _WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone: it
 
 
 def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
-    """Build a load from a saved cluster. Raises CannotPlan for a log or if no job ended, and BadSource."""
+    """Read the nodes and jobs to simulate from a cluster dump.
+
+    Raises CannotPlan if the file is a log or no job in it has ended, and BadSource if it cannot be read.
+    """
     with open_file_source(path, str(path), tally := ReadTally(declarations=declarations)) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
@@ -41,13 +44,16 @@ def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Loa
 
 
 def read_load_from_source(source: ObservationSource, name: str, declarations: Sequence[JobKind] = ()) -> Load:
-    """Build a load from the oldest ended Pod or Job on. Raises CannotPlan if none ended, and BadSource."""
+    """Read the nodes and jobs to simulate, from the creation of the oldest finished Pod or Job on.
+
+    Raises CannotPlan if none has finished, and BadSource if the source cannot be read.
+    """
     clock, history = VirtualClock(0), _PodEndTracker()
     cluster = ListedCluster(_fail_on_store_use, "saved", clock=clock)
     unread = write_sources_to_log(
         cluster,
         clock,
-        [dataclasses.replace(source, moments=history.show_ended_pods_as_running(source.moments))],
+        [dataclasses.replace(source, moments=history.rewrite_ended_pods_as_running(source.moments))],
         declarations=declarations,
     )
     if history.begin == LATEST:
@@ -83,8 +89,10 @@ class _PodEndTracker:
         self.ends: dict[str, tuple[int | None, bool]] = {}
         self._jobs: dict[str, int | None] = {}
 
-    def show_ended_pods_as_running(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
-        """Yield `moments` with ended Pods shown as running, and with Pods for Jobs that have none."""
+    def rewrite_ended_pods_as_running(
+        self, moments: Iterable[TimedObservation]
+    ) -> Iterator[TimedObservation]:
+        """Yield the observations with finished Pods rewritten as Running, adding Pods for podless Jobs."""
         by_kind: dict[tuple[str, str], list[TimedObservation]] = {("batch", "Job"): [], ("", "Pod"): []}
         for each in moments:
             by_kind.get((each.seen.api_group, each.seen.kind), []).append(each)
@@ -119,7 +127,7 @@ class _PodEndTracker:
     def _synthesize_job_pods(
         self, job: ManifestSection, moment: TimedObservation, owners: set[str]
     ) -> Iterator[ManifestSection]:
-        """Record the end of a Job. Yield Pods from its template, if it has started and has none."""
+        """Record a Job's end time. If it has started but has no Pods, yield Pods from its template."""
         metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
         over, start = status.first_true_condition("", "Complete", "Failed"), status.time("startTime")
         name, uid = metadata.text("name"), metadata.text("uid")
@@ -149,7 +157,10 @@ class _PodEndTracker:
             )
 
     def _as_running_manifest(self, key: str, pod: ManifestSection) -> dict[str, Any] | None:
-        """Record a Pod's end (its last container's, else its Job's). None if it ended without a node."""
+        """Return a finished Pod's manifest with phase Running (None if unbound); others unchanged.
+
+        Also records its end time: that of its last container, else that of its Job.
+        """
         metadata, status = pod.at("metadata"), pod.at("status")
         if (phase := status.text("phase")) not in ("Succeeded", "Failed"):
             return dict(pod.fields)

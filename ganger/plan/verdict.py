@@ -7,7 +7,12 @@ import msgspec
 
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.plan.goal import RealAndRunWaits, WaitGoal, describe_model_mismatch, describe_narrow_real_miss
+from ganger.plan.goal import (
+    RealAndRunWaits,
+    WaitGoal,
+    describe_goal_barely_missed,
+    describe_simulation_mismatch,
+)
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
 
@@ -20,11 +25,11 @@ class GoalDoubt(msgspec.Struct, frozen=True):
 
 
 class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
-    """The fewest `nodes` that meet the wait goal; None if no number does, or with `doubts`.
+    """The fewest nodes that meet the wait goal. `nodes` is None if no count does, or if in doubt.
 
-    `estimate` stands in for None: what the runs found despite the doubts, or for the counted jobs alone.
-    `for_gpu_jobs_alone` is the smaller number that would do if there were no jobs without GPUs.
-    `notes` are sentences on the jobs that are not counted.
+    In that case, `estimate` is the count found despite the `doubts`, or the count for only the jobs that the
+    goal is about. `for_gpu_jobs_alone` is the smaller count that would suffice if only GPU jobs ran. `notes`
+    are sentences on the jobs that the goal ignores.
     """
 
     policy: str
@@ -37,12 +42,12 @@ class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel
 
     @property
     def searched_node_count(self) -> int | None:
-        """The number of nodes at which the search ended, whether or not that is an answer."""
+        """The node count that the search found, even if it is only an estimate."""
         return self.estimate if self.nodes is None else self.nodes
 
     @property
     def sentence(self) -> str:
-        """The verdict in words. Each view adds its own details."""
+        """The verdict as a short sentence, such as "12 nodes are enough"."""
         if self.doubts:
             return "the number of nodes is unknown"
         if self.nodes is None:
@@ -55,8 +60,8 @@ def reasons_to_doubt_node_count(
 ) -> tuple[GoalDoubt, ...]:
     """Return the reasons why the simulations cannot determine how many nodes are enough.
 
-    `unchanged` compares a run of the unchanged cluster with the record, for each set that is judged.
-    `open_waits` names the jobs whose waits after the end of the record decide whether the goal is met.
+    `unchanged` has the real and the simulated waits in the unchanged cluster, for each set of jobs.
+    `open_waits` names jobs that still waited when the recording ended, and could make the goal fail.
     """
     harmless = load.left_out_without_gpus if sets.counts_gpu_jobs else {}
     left_out = {why: n for why, count in load.left_out.items() if (n := count - harmless.get(why, 0)) > 0}
@@ -70,7 +75,7 @@ def reasons_to_doubt_node_count(
         doubts.append(
             GoalDoubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
         )
-    if far := next(filter(None, (describe_model_mismatch(goal, each) for each in unchanged)), None):
+    if far := next(filter(None, (describe_simulation_mismatch(goal, each) for each in unchanged)), None):
         doubts.append(
             GoalDoubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
         )
@@ -86,20 +91,21 @@ def reasons_to_doubt_node_count(
     return tuple(doubts)
 
 
-def record_comparison_notes(goal: WaitGoal, unchanged: Sequence[RealAndRunWaits] | None) -> Iterator[str]:
-    """Yield caveats on how runs match the recorded waits. `unchanged` None: no run was compared."""
+def simulation_accuracy_notes(goal: WaitGoal, unchanged: Sequence[RealAndRunWaits] | None) -> Iterator[str]:
+    """Yield caveats on how well simulated waits match real ones. `unchanged` is None if not compared."""
     if unchanged is None:
         yield "The real nodes are not known, so no run was checked against the recorded waits."
-    elif near := next(filter(None, (describe_narrow_real_miss(goal, each) for each in unchanged)), None):
+    elif near := next(filter(None, (describe_goal_barely_missed(goal, each) for each in unchanged)), None):
         yield f"Runs are not exact to a few seconds. With the unchanged cluster, {near}."
 
 
 def notes_on_jobs_outside_goal(
     goal: WaitGoal, sets: JobSets, run: GoalRun, *, for_counted: int | None, alone: int | None
 ) -> Iterator[str]:
-    """Yield notes on `run`, at which the search ended. The counted jobs need `for_counted` nodes.
+    """Yield notes on jobs that have no GPUs or cannot use the varied nodes, for the search's last run.
 
-    `alone` is what the jobs with GPUs would need without the others, if that is less.
+    `for_counted` is the node count needed by just the jobs that the goal is about. `alone` is the count
+    needed if only GPU jobs ran, if that is smaller.
     """
     if sets.nodes_have_gpus and not sets.counts_gpu_jobs:
         yield "No job in the runs has GPUs, so the goal counts jobs without GPUs on nodes with GPUs."

@@ -28,7 +28,7 @@ class GroupWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def waits_by_group(load: Load, waits: Mapping[int, int], by: str) -> tuple[GroupWaits, ...]:
-    """Group `waits` (microseconds of each started job, by its index) `by` namespace, queue or size."""
+    """Summarize job waits per namespace, queue or size. `waits` maps a job's index to microseconds."""
     members: dict[str, list[tuple[int, int]]] = {}
     for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus_per_job(), strict=True)):
         if not job.is_already_running:
@@ -49,7 +49,7 @@ def waits_by_group(load: Load, waits: Mapping[int, int], by: str) -> tuple[Group
 
 
 def summarize_waits(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
-    """Compute statistics of `waits`: for each job its microseconds, and its GPUs in any unit."""
+    """Compute the mean, p95, max and GPU-weighted mean of (wait in µs, GPUs) pairs, in seconds."""
     if not waits:
         return WaitSeconds()
     ordered = sorted(wait for wait, _ in waits)
@@ -78,7 +78,7 @@ class PodWaits(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class PodWaitTracker:
-    """Tracks the waits of Pods that once had a node. A `key` is a Pod, or all Pods of an evicted job."""
+    """Tracks how long Pods that lost their node wait for another. A `key` is a Pod or an evicted job."""
 
     def __init__(self) -> None:
         self._since: dict[Hashable, tuple[int, int]] = {}
@@ -93,7 +93,7 @@ class PodWaitTracker:
         self._since.setdefault(key, (job, now))
 
     def end_pod_wait(self, key: Hashable, now: int) -> None:
-        """Record that the Pod has a node, or needs none. Until its job starts, its wait is the job's."""
+        """End a Pod's wait for a node. The wait is recorded only if it ends after its job has started."""
         job, since = self._since.pop(key, (-1, now))
         if now > max(since, self._started_us.get(job, now)):
             self._longest_us[job] = max(self._longest_us.get(job, 0), now - since)
@@ -102,11 +102,11 @@ class PodWaitTracker:
         self._since.pop(key, None)
 
     def __bool__(self) -> bool:
-        """Whether any Pod is owed a node now."""
+        """Return whether any tracked Pod is still waiting for a node."""
         return bool(self._since)
 
     def summarize_pod_waits(self, names: list[str], among: Container[int] | None = None) -> PodWaits:
-        """Summarize at the end of the run, for all jobs or those `among`. `names` are by job number."""
+        """Summarize the Pod waits of all jobs, or of the indexes in `among`. `names` are the jobs' names."""
         among = range(len(names)) if among is None else among
         stranded = {job for job, _ in self._since.values() if job in among} & self._started_us.keys()
         longest = ((wait_us, job) for job, wait_us in self._longest_us.items() if job in among)

@@ -16,7 +16,7 @@ class Withdrawn(msgspec.Struct, frozen=True):
 
 
 class Withdrawals:
-    """Schedules and counts the deletions of waiting jobs. Jobs are known by number."""
+    """Schedules and counts the deletions of waiting jobs, which are identified by their index."""
 
     def __init__(self) -> None:
         self.result = Withdrawn()

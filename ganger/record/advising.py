@@ -30,7 +30,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class RecorderAdvice:
-    """Computes what ganger would decide in a recorded cluster, once the `unlisted` scopes are read."""
+    """Computes what ganger would decide in a recorded cluster, once all relevant kinds are listed."""
 
     def __init__(self, cluster: Cluster, gaps: GapTracker, unlisted: Iterable[Scope]) -> None:
         self._adviser = Adviser(cluster)
@@ -42,7 +42,7 @@ class RecorderAdvice:
         self._paused_until = 0
 
     def track_listed_scopes(self, arrival: Arrival) -> None:
-        """Track which scopes are listed. Call it before the arrival is written."""
+        """Update which resources are fully listed. Call it before writing `arrival` to the log."""
         if not affects_scheduling(arrival.scope):
             return
         match arrival:
@@ -57,7 +57,7 @@ class RecorderAdvice:
                 self._unlisted.discard(arrival.scope)
 
     def find_stale_log_obstacle(self) -> Obstacle | None:
-        """Return why the log is too old to act on. Advice tolerates a short gap; a binding does not."""
+        """Return why the log is too stale for binding Pods; None if it is current. Even short gaps count."""
         awaited = {scope.resource for scope in self._unlisted}
         awaited |= {scope.resource for scope in self._failed} & {_JOBS_RESOURCE}
         awaited |= {
@@ -73,7 +73,7 @@ class RecorderAdvice:
         return Obstacle("starting", f"not read yet: {', '.join(sorted(awaited))}", is_usual=True)
 
     def compute_advice_if_current(self) -> list[Advised]:
-        """Return ganger's new would-be decisions. An error is logged and pauses them, not the recording."""
+        """Return the new decisions that ganger would make; none if the log lags, or just after an error."""
         now = self._now()
         is_behind = any(
             now - (self._gaps.unwatched_since(resource) or now) >= MIN_GAP_US

@@ -19,7 +19,7 @@ class Scope(NamedTuple):
 
     @classmethod
     def of(cls, collection: Collection) -> "Scope":
-        """The scope of `collection`. It is the same for each API version of a kind."""
+        """Return the watch scope of `collection`, ignoring its API version."""
         return cls(collection.kind.resource, collection.kind.name, collection.namespace)
 
     @classmethod
@@ -29,7 +29,7 @@ class Scope(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name under which the store has its resourceVersion."""
+        """The key under which the store saves this watch's resourceVersion."""
         return f"{self.resource}/{self.kind}/{self.namespace or ''}"
 
     @property
@@ -39,7 +39,7 @@ class Scope(NamedTuple):
 
 
 class Changed(msgspec.Struct, frozen=True, gc=False):
-    """A watch event: `version` was reached by a change of `size` bytes, or by a bookmark (None)."""
+    """A watch event at resourceVersion `version`, `size` bytes long. `seen` is None for a bookmark."""
 
     scope: Scope
     version: str
@@ -69,7 +69,7 @@ class ListEnded(NamedTuple):
 class WatchBegan(NamedTuple):
     """The server has accepted a watch, at a time in microseconds.
 
-    `has_caught_up` means that all changes from before the start of its reflector have been passed.
+    `has_caught_up` is True once all changes made before the reflector started have been delivered.
     """
 
     scope: Scope

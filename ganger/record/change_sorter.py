@@ -66,7 +66,7 @@ class DependsOn(enum.Enum):
 
 
 def is_job_kind(scope: Scope) -> bool:
-    """Whether objects of `scope` can make a gang of the Pods of a Job: Jobs, and custom jobs and gangs."""
+    """Return whether `scope` watches Jobs, or custom job or gang kinds, which can define a gang."""
     return scope == JOBS or ((scope.api_group, scope.kind) not in _BUILT_IN and affects_scheduling(scope))
 
 
@@ -94,7 +94,7 @@ def _has_no_owner(job: Observation) -> bool:
 
 
 def _is_bound_and_undisrupted(pod: TrimmedPod) -> bool:
-    """A binding or a start frees nothing. A bound Pod's conditions are trimmed, except at a disruption."""
+    """Return whether a Pod is bound, not finished, and has no conditions, which would mean disruption."""
     return bool(pod.spec.node_name) and pod.status.phase not in TERMINAL_PHASES and not pod.status.conditions
 
 
@@ -140,7 +140,7 @@ class _Buffered(msgspec.Struct, frozen=True, gc=False):
 
 
 class ChangeSorter:
-    """A bounded queue that orders the changes of all watches by resourceVersion. `now_s` is steady."""
+    """A bounded queue that orders all watches' changes by resourceVersion. `now_s` must be monotonic."""
 
     def __init__(self, now_s: Callable[[], float] = time.monotonic, *, hurries_pods: bool = False) -> None:
         self._now_s = now_s
@@ -171,10 +171,11 @@ class ChangeSorter:
     def take(self, wait_s: float = TICK_S) -> tuple[list[Arrival], dict[str, float]]:
         """Return the arrivals due after `wait_s`, in order, and each resource's oldest arrival time.
 
-        Everything is due at once if the sorter is full or closed. A Pod that goes early ends the wait.
+        Everything is due at once if the sorter is full or closed. A new Pod that is released early ends the
+        wait.
         """
         with self._changed:
-            if early := self._pods_for_early_release():
+            if early := self._new_pods_ready_to_skip_delay():
                 wait_s = min(wait_s, early[0].since_s + EARLY_POD_DELAY_S - self._now_s())
             self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
             self._is_woken = False
@@ -185,7 +186,9 @@ class ChangeSorter:
                 overdue = [each.version for each in self._held if each.since_s <= old]
                 self._release_up_to_version(max([min(self._shown.values(), default=0), *overdue]))
                 old = self._now_s() - EARLY_POD_DELAY_S
-                if due := [each.version for each in self._pods_for_early_release() if each.since_s <= old]:
+                if due := [
+                    each.version for each in self._new_pods_ready_to_skip_delay() if each.since_s <= old
+                ]:
                     self._release_up_to_version(due[-1])
             taken, self._ready = self._ready, []
             self._bytes -= sum(each.size for each in taken)
@@ -194,7 +197,7 @@ class ChangeSorter:
         return [each.arrival for each in taken], oldest
 
     def wake(self) -> None:
-        """End the wait of this or the next `take`. For any thread."""
+        """Make the current or next call of `take` return at once. Thread-safe."""
         with self._changed:
             self._is_woken = True
             self._changed.notify_all()
@@ -227,8 +230,8 @@ class ChangeSorter:
                 self._shown[scope] = parse_resource_version(arrival.version)
         self._bytes += size
 
-    def _pods_for_early_release(self) -> list[_Buffered]:
-        """Return the new Pods that only wait for the end of their short delay, in order."""
+    def _new_pods_ready_to_skip_delay(self) -> list[_Buffered]:
+        """Return the buffered new Pods that need not wait for other watches to catch up, in order."""
         if not any(each.is_hurried for each in self._held):
             return []
         of_jobs = (version for scope, version in self._shown.items() if is_job_kind(scope))
@@ -250,5 +253,5 @@ class ChangeSorter:
 
 
 def _may_block_when_full(arrival: Arrival) -> bool:
-    """Whether `put` may wait. Not for a reflector's first message, which the reading thread sends."""
+    """Return whether `put` may block. False for a reflector's first message, which the consumer sends."""
     return not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")

@@ -27,9 +27,9 @@ log = logging.getLogger("ganger.recorder")
 
 
 class ClockCheck:
-    """Checks the clock of `cluster`, unless that is virtual. For one thread.
+    """Compares this machine's clock with the API server's. Ignores a virtual clock. Not thread-safe.
 
-    `ask` returns the time of the API server, or None if that reports none. Raises ClusterError as `ask` does.
+    `ask` returns the API server's time, or None if it reports none. Its ClusterError is passed on.
     """
 
     def __init__(self, cluster: Cluster, ask: Callable[[], int | None]) -> None:

@@ -46,7 +46,7 @@ class GapTracker:
     def restore_after_restart(
         self, resources: Iterable[str], unended: Iterable[NotWatched], stopped_at: int
     ) -> None:
-        """Go on after a recorder that last wrote at `stopped_at`, and left the gaps `unended` in the log."""
+        """Open a gap for the downtime since `stopped_at`, and restore the log's open gaps (`unended`)."""
         self._gaps = {resource: _Gap(stopped_at, "stopped") for resource in resources}
         for gap in unended:
             for resource in gap.kinds:
@@ -69,7 +69,7 @@ class GapTracker:
         gap.problem = arrival.problem or gap.problem
 
     def mark_gap_relisted(self, scope: Scope, at: int) -> None:
-        """Record that a list has replaced the changes in the gap."""
+        """Record that the resource was listed again, so that the changes during its watch gap are lost."""
         gap = self._gaps.get(scope.resource)
         if gap is None:
             return
@@ -86,7 +86,7 @@ class GapTracker:
             gap.until = None if gap.broken else max(at, gap.since, gap.listed_at)
 
     def unwatched_since(self, resource: str) -> int | None:
-        """Since when `resource` is not watched; None if it is, also in the moment between two watches."""
+        """Return since when `resource` has had no watch; None if it has one or is just reconnecting."""
         gap = self._gaps.get(resource)
         if gap is None or gap.until is not None:
             return None
@@ -105,12 +105,12 @@ class GapTracker:
         gap = self._gaps.get(resource)
         return "" if gap is None or gap.until is not None else gap.problem
 
-    def logged_gap_problems(self) -> set[str]:
-        """Return the error messages of the gaps that the log has without an end."""
+    def open_gap_error_messages(self) -> set[str]:
+        """Return the error messages of the watch gaps that are logged and still open."""
         return {gap.problem for gap in self._gaps.values() if gap.is_in_log and gap.problem}
 
     def open_gap_events(self) -> list[NotWatched]:
-        """Return NotWatched events for the gaps that the log has without an end."""
+        """Return NotWatched events for the watch gaps that are logged and still open."""
         return _merge_equal_gaps(
             (name, _not_watched_event(gap, None)) for name, gap in self._gaps.items() if gap.is_in_log
         )

@@ -29,9 +29,9 @@ class SchedulerRole(NamedTuple):
 
 
 class SchedulerHook(Protocol):
-    """The steps that a scheduler adds to each turn of the recorder's loop, while it has the lease.
+    """The steps that a scheduler adds to each iteration of the recorder's loop, while it is the leader.
 
-    `epoch` is that of its lease.
+    `epoch` is the epoch of its lease.
     """
 
     role: SchedulerRole
@@ -42,7 +42,7 @@ class SchedulerHook(Protocol):
         """Take note of the `arrivals` that the recorder has just written to the log."""
 
     def reconcile_once(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
-        """Decide and act on a current log. Returns the seconds until more is due, or why it may not act."""
+        """Make and apply due scheduling decisions. Return the seconds until the next call, or an Obstacle."""
 
 
 def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
@@ -57,7 +57,7 @@ def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Pay
 
 
 def require_no_scheduler(cluster: Cluster) -> None:
-    """Raise Forbidden if a scheduler runs on this log. A scheduler without heartbeats loses its lease."""
+    """Raise Forbidden if a live scheduler writes this log. Releases the lease of a dead one."""
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
     if observed is None or not observed.schedules:
         return

@@ -11,14 +11,14 @@ from ganger.store.log import EventLog
 
 
 class LoggedGap(NamedTuple):
-    """A period without a watch, in its latest version, and the first event about it."""
+    """A period without a watch: the `first` log event about it, and its latest state (`gap`)."""
 
     first: StoredEvent
     gap: NotWatched
 
 
 def read_gaps_split_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
-    """All gaps of the log up to position `until`, each of one kind, by their beginning."""
+    """Return the watch gaps logged up to position `until`, one per kind, sorted by start time."""
     gaps: dict[tuple[int, str], LoggedGap] = {}
     for stored in log.history(CLUSTER, until=until):
         fact = EVENT_READER.decode_event(stored.type, stored.line).payload

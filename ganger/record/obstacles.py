@@ -13,9 +13,9 @@ ObstacleReason: TypeAlias = Literal["starting", "store", "clock", "cluster", "na
 
 
 class Obstacle(NamedTuple):
-    """A reason why a scheduler binds nothing. If it `is_usual`, it is a fault only if it lasts.
+    """A reason why the scheduler cannot bind Pods right now.
 
-    A usual one is part of each start or takeover.
+    `is_usual` marks one that is normal at startup or takeover, and a fault only if it lasts.
     """
 
     reason: ObstacleReason

@@ -61,7 +61,7 @@ class RecorderStats:
         self.stands_by, self.counted_at = True, time.monotonic()
 
     def adjust_object_count(self, scope: Scope, more: int) -> None:
-        """Count `more` objects, or fewer. After a restart, Events can be deleted that were never counted."""
+        """Add `more` (may be negative) to the object count of `scope`, never going below zero."""
         more = max(more, -self._objects[scope])
         self._objects[scope] += more
         self.kinds[scope.resource].objects += more
@@ -91,11 +91,11 @@ class RecorderStats:
                 kind.silent_connections += cause == "silent"
 
     def lag_seconds_at(self, kind: KindStats, steady_s: float) -> float:
-        """How many seconds `kind` is behind at `steady_s`. A loop that hangs cannot count its own delay."""
+        """Return a kind's lag at the monotonic time `steady_s`, including time since the last update."""
         return kind.behind_s + steady_s - self.counted_at
 
     def format_status_line(self, before: "RecorderStats", seconds: float, steady_s: float) -> str:
-        """Format the recorder's status at `steady_s`, with rates over the `seconds` since `before`."""
+        """Format a one-line status. Rates compare with the stats `before`, taken `seconds` earlier."""
         if self.stands_by:
             return "waiting for the lease"
         kinds = self.kinds
@@ -131,7 +131,7 @@ class RecorderProgress:
             yield self._figures
 
     def idle_s(self) -> float:
-        """Return the seconds since the last turn of the loop."""
+        """Return the seconds since the recorder's loop last updated the statistics."""
         return time.monotonic() - self._figures.counted_at
 
     def figures(self) -> RecorderStats:

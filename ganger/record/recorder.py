@@ -57,7 +57,7 @@ from ganger.record.reflector import describe_missing_rbac_rule
 from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, discover_collections
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import mismatched_job_kind_notes
+from ganger.sources.api_server.discovery import unused_job_kind_hints
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.lists import Collection
@@ -88,17 +88,20 @@ log = logging.getLogger("ganger.recorder")
 
 
 class OtherNamespaces(GangerError):
-    """An error for resuming a record with other namespaces, whose old objects would go stale."""
+    """Raised when a recording is resumed with other namespaces than it began with."""
 
 
 class Recorder:
-    """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
+    """Watches a Kubernetes cluster through `client`, and writes its changes to the log of `cluster`.
 
-    The resources that are `left_out` are never asked for. Then `lacks` describes all that the record lacks.
-    The kinds of `declarations` are followed too; with None, those that the log declares.
-    With `hook`, that has a part in each turn in place of the advice. A wrong clock is then not waited
-    for, but raises ClockWrong: another replica may have a right one.
-    Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
+    An empty `namespaces` means all. Resources in `left_out` are not watched; `lacks` then describes what is
+    missing. `declarations` are custom job kinds to watch too (None: those that the log declares).
+
+    With a scheduler's `hook`, each iteration runs the hook instead of computing advice. A wrong clock then
+    raises ClockWrong, so that another replica can take over.
+
+    Raises ClusterError if Pods cannot be listed, and another GangerError if the log belongs to another
+    cluster or other namespaces.
     """
 
     def __init__(
@@ -173,7 +176,7 @@ class Recorder:
         self._caught_up_at = 0
 
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
-        """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
+        """Record until `stop` is called. Raises ClusterReplaced, and permanent errors of the store."""
         if facts := role_change_events(self._cluster.state, None if self._hook is None else self._hook.role):
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
@@ -193,19 +196,19 @@ class Recorder:
             raise self._reflectors.failure
 
     def stop(self) -> None:
-        """Have `run` write what has arrived, and return. For any thread."""
+        """Make `run` write the pending changes and return. Thread-safe."""
         self._stopped.set()
 
     def has_listed_all_kinds(self) -> bool:
-        """Whether the first list of each kind is in the log, or has failed. For any thread."""
+        """Return whether the initial list of every kind is logged or has failed. Thread-safe."""
         return not self._unlisted
 
     def wake(self) -> None:
-        """Have the next turn begin now. For any thread."""
+        """Start the next iteration of the recorder's loop now. Thread-safe."""
         self._sorter.wake()
 
     def commit_events(self, facts: Sequence[Payload]) -> None:
-        """Commit `facts` as one batch, if need be after an outage. For the thread of `run`."""
+        """Commit events as one batch, retrying during a store outage. Call only from the thread of `run`."""
         self._commit_with_retry(lambda: self._writer.write((), {}, facts))
 
     def _create_log_writer(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
@@ -219,7 +222,7 @@ class Recorder:
         self, client: ApiClient, declarations: Sequence[JobKind]
     ) -> dict[Scope, str]:
         """Log the declared job kinds. Return the resourceVersions to resume from; empty for changed kinds."""
-        for sentence in mismatched_job_kind_notes(
+        for sentence in unused_job_kind_hints(
             client, declarations, (each.kind for each in self._collections)
         ):
             log.warning(sentence)
@@ -236,9 +239,10 @@ class Recorder:
         return {Scope.from_name(name): version for name, version in writer.resource_versions().items()}
 
     def _needs_relist(self, scope: Scope) -> bool:
-        """Whether a list is needed. A gang of another system may have become a declared kind, too.
+        """Return whether `scope` must be listed again, because the rules for reading it have changed.
 
-        A scheduler which is new to the record begins with lists: it reads its own Pods by other rules.
+        That includes a scheduler that is new to this log, and a gang kind that has become a declared job
+        kind.
         """
         hook = self._hook
         if (
@@ -249,10 +253,10 @@ class Recorder:
             return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
         return self._writer.needs_relist(scope.name) or (
-            is_declared and bool(self._kind_listed_events(scope))
+            is_declared and bool(self._missing_kind_listed_events(scope))
         )
 
-    def _kind_listed_events(self, scope: Scope) -> list[KindListed]:
+    def _missing_kind_listed_events(self, scope: Scope) -> list[KindListed]:
         """Return a KindListed event for `scope`, if the log needs one and lacks it."""
         kind, namespace = listed_kind_name(scope.api_group, scope.kind), scope.namespace or ""
         if kind is None or (kind, namespace) in self._cluster.state.listed:
@@ -263,7 +267,7 @@ class Recorder:
         arrivals, oldest = self._sorter.take(self._tick_s)
         self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY_ARRIVALS else TICK_S
         self._check_clock()
-        self._add_gap_if_delayed("paused", PAUSED_US)
+        self._record_gap_if_loop_stalled("paused", PAUSED_US)
         for arrival in arrivals:
             if isinstance(arrival, Changed):
                 self._versions[arrival.scope] = arrival.version
@@ -315,7 +319,7 @@ class Recorder:
         self._commit_if_events_buffered()
         self._versions.pop(scope, None)
         # In the transaction of the version: a recorder which resumes there does not list again.
-        facts = self._kind_listed_events(scope) if version else []
+        facts = self._missing_kind_listed_events(scope) if version else []
         versions = {scope.name: version}
         self._commit_with_retry(
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)
@@ -373,14 +377,14 @@ class Recorder:
             log.warning("%s; the recorder waits for the store", error)
             events = self._retry_during_outage(lambda: self._events_committed_after(position) or write())
             log.warning("the store can be written again")
-            self._add_gap_if_delayed("store", MIN_GAP_US)
+            self._record_gap_if_loop_stalled("store", MIN_GAP_US)
         self._committed_at = self._now()
         with self.progress.locked_stats() as figures:
             figures.events += len(events)
             figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
 
     def _events_committed_after(self, position: int) -> list[Event]:
-        """The events of a commit whose answer was lost. Writing its changes again would repeat them."""
+        """Return the events after `position`, to detect a commit that succeeded but was not acknowledged."""
         self._writer.resource_versions()  # waits for the transaction of a lost connection
         self._cluster.refresh()
         return [self._cluster.event(each + 1) for each in range(position, self._cluster.position)]
@@ -398,7 +402,7 @@ class Recorder:
             self._update_stats((), dict.fromkeys(self._resources, began))
 
     def _check_clock(self) -> None:
-        """Warn of a wrong clock. A scheduler raises ClockWrong instead, which ends its term."""
+        """Warn of a wrong clock. A scheduler raises ClockWrong instead, and so gives up its lease."""
         if self._hook is None:
             self._clock_check.warn_when_wrong_or_fixed()
         elif problem := self._clock_check.describe_problem():
@@ -408,8 +412,8 @@ class Recorder:
     def _retryable_errors(self) -> tuple[type[StoreError], ...]:
         return OUTAGES if self._hook is None else _STORE_OUTAGES
 
-    def _add_gap_if_delayed(self, cause: GapCause, shortest_us: int) -> None:
-        """Add a gap of all kinds if the loop was delayed for `shortest_us` or longer."""
+    def _record_gap_if_loop_stalled(self, cause: GapCause, shortest_us: int) -> None:
+        """Record a watch gap for all kinds if the loop stalled for `shortest_us` or longer."""
         since, self._awake_at = self._awake_at, self._now()
         if self._awake_at - since >= shortest_us:
             kinds = tuple(sorted(self._resources))
@@ -430,7 +434,7 @@ class Recorder:
                 kind.behind_s = max(steady - oldest.get(resource, steady), (now - (since or now)) / SECOND)
 
     def _warn_of_new_problems(self) -> None:
-        problems = self._gaps.logged_gap_problems() | self._unread.problem_messages()
+        problems = self._gaps.open_gap_error_messages() | self._unread.problem_messages()
         for problem in sorted(problems - self._problems):
             log.warning("%s; the recorder keeps trying", problem)
         if self._problems and not problems:
@@ -464,7 +468,7 @@ def _require_same_namespaces(recorded: Sequence[str | None], wanted: Sequence[st
 
 
 class NeverListedScopes:
-    """Tracks the optional kinds that were never listed. `optional` names further such resources."""
+    """Tracks optional kinds that were never listed. Read-only kinds and those in `optional` qualify."""
 
     def __init__(self, listed: Iterable[tuple[str, str]], optional: Container[str]) -> None:
         self._listed = set(listed)
@@ -483,7 +487,7 @@ class NeverListedScopes:
         self._broken.pop(scope, None)
 
     def problem_messages(self) -> set[str]:
-        """A sentence for all that are forbidden, and one for each other problem, once all were tried."""
+        """Return messages on why optional kinds cannot be listed; empty until all have been tried."""
         broken = self._broken.values()
         if any(each.cause in ("listing", "undiscovered") for each in broken):
             return set()

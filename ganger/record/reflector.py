@@ -57,10 +57,11 @@ class ClusterReplaced(GangerError):
 
 
 class Reflector:
-    """Passes what happens in `collection` after `version` to `put`; without a version, a list first.
+    """Lists and watches one resource, passing each change to `put`. Given a `version`, it skips the list.
 
-    `identity` is the uid of kube-system, empty if it is not known. `now` is the time in microseconds.
-    If it `catches_up`, it reports when it has, by a WatchBegan or, if a watch fails before that, by a list.
+    `identity` is the UID of kube-system, or empty if unknown. `now` returns the time in microseconds. With
+    `catches_up` set, it signals when it is up to date: by a WatchBegan, or by a new list if a watch fails
+    first.
     """
 
     def __init__(
@@ -192,7 +193,7 @@ class Reflector:
         self._put(ListEnded(self._scope, self.version))
 
     def _list_by_watch(self) -> str:
-        """List by WatchList and return the version; empty if that fails, and pages are then used."""
+        """List by WatchList and return the resourceVersion; empty if the caller must list by pages."""
         self._has_watch_list = False
         try:
             version = self._forward_watch_list_events(watch_list(self.client, self.collection))

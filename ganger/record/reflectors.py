@@ -49,7 +49,8 @@ class _ReflectorThread(NamedTuple):
 class Reflectors:
     """Runs a list-and-watch thread for each kind, passing changes after `versions` to `put`.
 
-    The scopes that are `awaited` are listed before all others, or else report when they have caught up.
+    Scopes in `awaited` are listed first; if they resume a watch instead, they signal when they are up to
+    date.
 
     `failure` is an error that has ended a thread.
     """
@@ -86,7 +87,7 @@ class Reflectors:
         self._discovery = self._start_thread("discovery", lambda: self._run_discovery_loop(discover_every_s))
 
     def stop(self) -> None:
-        """End all threads. `put` must not wait any more."""
+        """Stop all threads. The caller must first ensure that `put` no longer blocks."""
         self._stopped.set()
         self._client.abort()
         self._discovery.join(JOIN_TIMEOUT_S)
@@ -121,7 +122,7 @@ class Reflectors:
         self._missing, self._discovered_at = missing, self._now()
 
     def _start_reflector(self, scope: Scope, collection: Collection, *, after: Event) -> Event:
-        """Start a reflector whose first list follows `after`; return the Event for the next one."""
+        """Start a watch thread that lists once `after` is set. Return the Event for the next to wait on."""
         version, client = self._versions.pop(scope, ""), self._client.clone()
         reflector = Reflector(
             client,

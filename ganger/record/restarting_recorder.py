@@ -71,7 +71,7 @@ class RestartingRecorder:
                     return None
 
     def stop(self) -> None:
-        """Have `run` write what has arrived, and return. For any thread."""
+        """Make `run` write the pending changes and return. Thread-safe."""
         self._stopped.set()
         self._recorder.stop()
 
@@ -79,7 +79,7 @@ class RestartingRecorder:
         return self._recorder.has_listed_all_kinds()
 
     def _replace_recorder(self, client: ApiClient) -> bool:
-        """Make the next recorder as soon as the store allows it; False after `stop`."""
+        """Create a new Recorder, retrying until the store is available. Return False if stopped first."""
         has_warned = False
         while not self._stopped.is_set():
             try:

@@ -40,13 +40,13 @@ class _RecorderState(NamedTuple):
 
 
 class RecordWriter:
-    """The one writer of a recorded log. `identity` is the uid of kube-system.
+    """The sole writer of a recorded cluster's log. Not thread-safe.
 
-    `minor` is the version that the API server names, for a new log. For one thread. A scheduler gives the
-    `epoch` of its lease, and a `reconciler`.
+    `identity` is the UID of kube-system, and `minor` the Kubernetes minor version, stored in a new log. A
+    scheduler also passes the `epoch` of its lease and a `reconciler`.
 
-    Raises Forbidden if the log is not this cluster's, and once another recorder has taken it over. After a
-    StoreError other than StoreWentBack, the same call can be made again.
+    Raises Forbidden if the log belongs to another cluster, or another recorder has taken it over. A call can
+    be retried after any StoreError except StoreWentBack.
     """
 
     def __init__(
@@ -85,11 +85,11 @@ class RecordWriter:
             cluster.lost_head = None
 
     def resource_versions(self) -> dict[str, str]:
-        """The resourceVersions that were written last, by the names that the caller gave them."""
+        """Return the last committed resourceVersion of each watch, by the name of the watch."""
         return {name: version for name, version in self._load_recorder_state().versions.items() if version}
 
     def needs_relist(self, name: str) -> bool:
-        """Whether the objects up to the version `name` were read by other rules, so that a list is needed."""
+        """Return whether the watch `name` was recorded under another `OBSERVER_REVISION`."""
         return self._load_recorder_state().revisions.get(name) != OBSERVER_REVISION
 
     def count_known_objects(self, api_group: str, kind: str, namespace: str | None) -> int:
@@ -103,10 +103,11 @@ class RecordWriter:
         *,
         listing: bool = False,
     ) -> list[Event]:
-        """Commit `facts`, what is new in `observations`, and resourceVersions at once; "" drops one.
+        """Commit the events `facts`, the changes in `observations` and the resourceVersions atomically.
 
-        An observation that the fold cannot take becomes NotUnderstood, and the others are written.
-        `listing` means that they have a part of a list, within which no snapshot is needed.
+        An empty version drops the stored one. An observation that cannot be applied is logged as
+        NotUnderstood, and the rest is still written. Set `listing` in the middle of a list, where no snapshot
+        is needed.
         """
         refused: dict[int, BaseException] = {}
         while True:
@@ -130,7 +131,7 @@ class RecordWriter:
                 refused[number] = fault.__cause__ or fault
 
     def begin_list(self, api_group: str, kind: str, namespace: str | None = None) -> None:
-        """Note that a list begins, or begins again. Its objects go to `write`."""
+        """Start a list of a kind, so that `end_list` can find deleted objects. Pass the items to `write`."""
         self._unlisted.update(self._known_object_names(api_group, kind, namespace))
 
     def end_list(
@@ -141,7 +142,7 @@ class RecordWriter:
         versions: Mapping[str, str],
         facts: Sequence[Payload] = (),
     ) -> list[Event]:
-        """Complete a list: delete the objects that were not written since it began."""
+        """Finish a list of a kind: log the deletion of each known object that it did not contain."""
         gone = sorted(self._unlisted.intersection(self._known_object_names(api_group, kind, namespace)))
         try:
             return self.write(list(map(deletion_observation, gone)), versions, facts)
@@ -162,7 +163,7 @@ class RecordWriter:
         return False
 
     def _record_gap_for_lost_events(self, seen_at: int) -> None:
-        """Commit a gap for a store that went back, and that each kind needs a list, also after a restart."""
+        """Log a watch gap after the store lost events, and persistently mark all kinds for a new list."""
         names = list(self.resource_versions())
         for name in names:
             self._load_recorder_state().revisions[name] = 0
@@ -221,7 +222,7 @@ class RecordWriter:
 
 
 def check_log_matches_recorder(cluster: Cluster, identity: str, keep: Keep) -> None:
-    """Raise Forbidden unless the log is of the cluster with this `identity`, and has the same `keep`."""
+    """Raise Forbidden unless the log was recorded from the cluster `identity` with the same `--keep`."""
     observed = cluster.state.observed
     if observed is None:
         problem = "is a simulated one"

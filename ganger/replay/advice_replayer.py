@@ -9,10 +9,10 @@ from ganger.domain.state.state import State
 
 
 class AdviceReplayer:
-    """Makes advice again on `state`, which the caller folds event by event.
+    """Recomputes a log's placement advice while the caller applies the log's events to the State.
 
-    `advice` has that of the log with its positions. A recorder writes it in the order of the snapshots, so it
-    is read as the State moves on, and only for an observed cluster.
+    `advice` yields the logged advice with its log positions. A recorder writes advice in the order of the
+    States that it is based on, so it is read lazily, and only for an observed cluster.
     """
 
     def __init__(self, state: State, advice: Iterable[tuple[int, Advised]]) -> None:
@@ -23,7 +23,7 @@ class AdviceReplayer:
         self._made: dict[int, Advised | None] = {}
 
     def recompute_for_current_state(self) -> None:
-        """Make the advice that was based on the current State. Call this before each event is folded."""
+        """Recompute the logged advice that was based on the current State. Call before each event."""
         while self._state.observed is not None:
             self._next = self._next or next(self._advice, None)
             if self._next is None or self._next[1].snapshot > self._state.position:
@@ -32,5 +32,5 @@ class AdviceReplayer:
             self._made[position] = recompute_advice(self._state, advice)
 
     def pop_recomputed(self, position: int) -> Advised | None:
-        """Pop the recomputed advice for `position`; None if there should be none."""
+        """Pop the recomputed advice for a log position; None if recomputing gave no advice."""
         return self._made.pop(position, None)

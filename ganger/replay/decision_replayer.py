@@ -20,21 +20,21 @@ class LoggedAttempt:
 
 @dataclass
 class _UncommittedDecision:
-    """A decision between its snapshot and its commit, and the first event that makes it invalid."""
+    """A decision that is made but not yet logged, with the first event that invalidated it."""
 
     decision: Decision | None
     overtaken: int | None = None
 
     def is_valid_after(self, event: Event, state: State) -> bool:
-        """Whether the decision, if there was one, is still valid after `event`, which follows `state`."""
+        """Whether the decision stays valid when `event` is applied to `state`; True without a decision."""
         return self.decision is None or is_still_valid(self.decision, event, state)
 
 
 class DecisionReplayer:
-    """Repeats decisions on `state`, which the caller folds event by event.
+    """Makes a log's scheduling decisions again while the caller applies its events to the State.
 
-    `attempts` are those of the log. Some were committed after events that they did not see. These are
-    repeated when the State reaches their snapshot.
+    A decision may have been logged after events that it did not see. It is then repeated on the earlier State
+    that it was based on.
     """
 
     def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
@@ -69,7 +69,7 @@ class DecisionReplayer:
         return None if early is None else early.overtaken
 
     def redecided_payloads(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
-        """Return the events of deciding `attempt`, the next event, again; none if nothing was due."""
+        """Repeat the attempt that is next in the log, and return its events; none if nothing was due."""
         early = self._decided.pop(attempt.position, None)
         decision = decide(self._state, attempt.payload.at) if early is None else early.decision
         return (

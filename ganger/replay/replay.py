@@ -114,7 +114,7 @@ class ArchivedLog:
             return read_archive(read_lines(source)).start
 
     def carried_events(self) -> Iterator[StoredEvent]:
-        """The events from before the beginning that a window carries, oldest first. Raises BadArchive."""
+        """Yield the events retained from before the log's start, oldest first. Raises BadArchive."""
         with open_archive(self.path, "r") as source:
             yield from (event for event, _ in read_archive(read_lines(source)).carried)
 
@@ -198,11 +198,11 @@ def replay(
     snapshots: Snapshots | None = None,
     against_current: bool = False,
 ) -> ReplayResult:
-    """Fold `source` from the beginning and repeat the decisions, up to the first difference.
+    """Replay a log, repeat its scheduling decisions, and stop at the first that differs from the record.
 
-    `snapshots` are compared with the computed State. With `against_current`, attempts of other
-    rules are repeated, too. Raises CorruptLog with the position if the hash chain is broken or an event
-    cannot be folded.
+    `snapshots` are compared with the computed State. With `against_current`, attempts of ganger versions with
+    other scheduling rules are repeated, too. Raises CorruptLog with the position if the hash chain is broken
+    or an event cannot be folded.
     """
     return _Replay(source, snapshots, against_current).run(progress)
 
@@ -243,7 +243,7 @@ class _Replay:
             event = EVENT_READER.decode_event(stored.type, stored.line)
             self._again.mark_invalidated_decisions(event)
             fold(self._state, (event,))
-            self._compare_snapshot(stored)
+            self._verify_stored_snapshot(stored)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
         else:
@@ -275,7 +275,7 @@ class _Replay:
                 return left
             self._attempt = decode_logged_attempt(stored)
             self._batch = None
-            if not self._should_replay_else_count(self._attempt.payload):
+            if not self._should_replay_and_count_skips(self._attempt.payload):
                 self._folded_batch = envelope.batch
                 return None
             self._attempts += 1
@@ -300,7 +300,7 @@ class _Replay:
 
     def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
         advice, again = decode_advice(stored), self._advice.pop_recomputed(stored.position)
-        if not self._should_replay_else_count(advice):
+        if not self._should_replay_and_count_skips(advice):
             return None
         self._attempts += 1
         recorded, decided = (
@@ -317,7 +317,7 @@ class _Replay:
             return bytes(envelope.payload)
         return _encode(EVENT_READER.decode_event(stored.type, stored.line).payload)
 
-    def _should_replay_else_count(self, attempt: GroupAttempted | Advised) -> bool:
+    def _should_replay_and_count_skips(self, attempt: GroupAttempted | Advised) -> bool:
         if not is_replayed_by_default(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
             if not self._against_current:
@@ -328,7 +328,7 @@ class _Replay:
         return True
 
     def _missing_event_divergence(self) -> Divergence | None:
-        """The difference if the repeated decision has more events than the recorded batch."""
+        """Return a Divergence if the replayed decision has more events than were logged; else None."""
         self._batch = None
         if not self._expected:
             return None
@@ -336,7 +336,7 @@ class _Replay:
             self._state.position + 1, None, _encode(self._expected.popleft()), self._attempt
         )
 
-    def _compare_snapshot(self, stored: StoredEvent) -> None:
+    def _verify_stored_snapshot(self, stored: StoredEvent) -> None:
         while self._unchecked and self._unchecked[-1] <= stored.position:
             position = self._unchecked.pop()
             assert self._snapshots is not None
@@ -371,9 +371,9 @@ def build_divergence(
     overtaken: int | None = None,
     types: tuple[str, str] | None = None,
 ) -> Divergence:
-    """The difference between two payloads at `position`, field by field; None: there is no payload.
+    """Compare a recorded and a replayed event payload field by field, and return the differences.
 
-    `types` are those of the recorded and the decided event.
+    A missing payload is None. `types` has the type names of the two events.
     """
     old, new = _leaf_values_by_path(recorded), _leaf_values_by_path(decided)
     if types is not None:

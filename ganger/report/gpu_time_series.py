@@ -41,14 +41,14 @@ NOT_COUNTED_NOTE: Final = (
 
 
 class MomentsWithGpus(NamedTuple):
-    """Timeline moments with GPU counts. `guessed` is a note on guessed shares of cards, or empty."""
+    """Timeline points with GPU counts, and a note if some GPU fractions had to be guessed."""
 
     moments: list[TimelineMoment]
     guessed: str
 
 
 def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
-    """Return `timeline` with the `gpus` of its moments, or else with a note."""
+    """Return the timeline with GPU counts at each point, or with a note if counting is too slow."""
     counted = add_gpu_counts_to_moments(cluster, timeline.moments, is_asked=is_asked)
     if counted is None:
         return replace(timeline, notes=(*timeline.notes, NOT_COUNTED_NOTE))
@@ -59,9 +59,9 @@ def add_gpu_counts_to_timeline(cluster: Cluster, timeline: Timeline, *, is_asked
 def add_gpu_counts_to_moments(
     cluster: Cluster, moments: Sequence[TimelineMoment], *, is_asked: bool = False
 ) -> MomentsWithGpus | None:
-    """Add GPUs to `moments`, whose times ascend. None if that takes long, unless it `is_asked` for."""
+    """Add GPU counts to time-ordered timeline points; None if too slow, unless `is_asked` forces it."""
     times = [parse_rfc3339(each.time) for each in moments]
-    if not is_asked and _estimate_events_to_project(cluster, times[0]) > MAX_PROJECTION_COST:
+    if not is_asked and _estimate_projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
         return None
     projection = build_projection(cluster, times[0], times[-1])
     allocatable = gpu_totals_at_times(capacity_periods(projection.capacity), times)
@@ -80,12 +80,12 @@ def add_gpu_counts_to_moments(
 
 
 def describe_guessed_gpu_shares(projection: Projection, begin: int, end: int) -> str:
-    """A sentence about the shares of cards between two times that are guesses; empty without any."""
+    """Return a note on resources whose fraction of a GPU was guessed in a time range; else empty."""
     return guessed_gpu_shares_note(_resources_with_guessed_share(projection, begin, end))
 
 
 def _resources_with_guessed_share(projection: Projection, begin: int, end: int) -> Iterator[str]:
-    """Yield the resources with a guessed share, of nodes and jobs that have GPUs from `begin` to `end`."""
+    """Yield the resource names whose fraction of a GPU was guessed, in use or on offer in a time range."""
     of_nodes = ((step.unknown, [period]) for step, period in capacity_steps_with_periods(projection.capacity))
     of_jobs = ((job.unknown, job.allocated) for job in projection.jobs)
     for names, periods in chain(of_nodes, of_jobs):
@@ -93,7 +93,7 @@ def _resources_with_guessed_share(projection: Projection, begin: int, end: int) 
             yield from names
 
 
-def _estimate_events_to_project(cluster: Cluster, since: int) -> int:
+def _estimate_projection_cost(cluster: Cluster, since: int) -> int:
     if isinstance(cluster, ListedCluster):
         return cluster.position
     log, pods = cluster.log, len(cluster.state.pods)
@@ -138,7 +138,7 @@ class MeanGpuSeries(NamedTuple):
 def mean_gpu_series(
     projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]
 ) -> MeanGpuSeries:
-    """Return the mean GPUs between `edges`, at least two ascending times, for the shown namespaces."""
+    """Return the mean GPU counts of visible namespaces per interval; `edges` are two or more sorted times."""
     allocated, waiting = defaultdict[str, list[GpuPeriod]](list), defaultdict[str, list[GpuPeriod]](list)
     for job in projection.jobs:
         allocated[job.namespace] += job.allocated
@@ -162,10 +162,9 @@ def mean_gpu_series(
 
 
 def _gpu_time_per_interval(periods: Iterable[GpuPeriod], edges: Sequence[int]) -> list[int]:
-    """The GPU-microseconds between the edges, in a time that does not grow with the length of a period.
+    """Return the GPU-microseconds in each interval between consecutive `edges`.
 
-    A period is a step up and a step down. A step counts for the rest of its column, and in full for all
-    later columns.
+    Each period is handled as one step up and one step down, so a long period costs no more than a short one.
     """
     partly, steps = [0] * (len(edges) - 1), [0] * len(edges)
     for period in periods:
@@ -185,7 +184,7 @@ def _gpu_time_per_interval(periods: Iterable[GpuPeriod], edges: Sequence[int]) -
 
 
 class Level(NamedTuple):
-    """Amounts at one time. `queued` is the part of `waiting` that has never been admitted."""
+    """GPU or job counts at one time. `queued` is the part of `waiting` that was never admitted."""
 
     allocatable: float = 0
     in_use: float = 0
@@ -202,7 +201,7 @@ def gpu_supply_and_demand_at(
         capacity_periods(projection.capacity),
         (each for job in projection.jobs for each in job.allocated),
         (each for job in shown for each in job.waiting),
-        (each for job in shown for each in _clip_periods_before(job.admitted, job.waiting)),
+        (each for job in shown for each in _truncate_periods_at(job.admitted, job.waiting)),
     )
     return [
         Level(*map(to_card_count, sums))
@@ -213,12 +212,12 @@ def gpu_supply_and_demand_at(
 def job_counts_at(
     projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
 ) -> list[Level]:
-    """The numbers of jobs in the namespaces that are shown. A job waits until its first start."""
+    """Count the started, waiting and queued jobs of visible namespaces at each of the given times."""
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     layers = (
         (GpuPeriod(job.started, job.ended, 1) for job in shown if job.started is not None),
-        (each for job in shown for each in _clip_periods_before(job.started, [_lifetime_period(job)])),
-        (each for job in shown for each in _clip_periods_before(job.admitted, [_lifetime_period(job)])),
+        (each for job in shown for each in _truncate_periods_at(job.started, [_lifetime_period(job)])),
+        (each for job in shown for each in _truncate_periods_at(job.admitted, [_lifetime_period(job)])),
     )
     return [
         Level(0, *sums) for sums in zip(*(gpu_totals_at_times(each, times) for each in layers), strict=True)
@@ -229,8 +228,8 @@ def _lifetime_period(job: JobRow) -> GpuPeriod:
     return GpuPeriod(job.created, job.ended, 1)
 
 
-def _clip_periods_before(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
-    """The parts of `periods` before `time`; all of them if that is None."""
+def _truncate_periods_at(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
+    """Yield the periods, cut off at `time`; uncut if `time` is None."""
     for each in periods:
         end = min(LATEST if edge is None else edge for edge in (time, each.end))
         if each.begin < end:

@@ -13,7 +13,7 @@ from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, capa
 
 
 class MaxFlow:
-    """An incremental maximum flow. Sources and sinks are numbers. Most changes need one step."""
+    """An incremental maximum-flow solver, whose sources and sinks are identified by integers."""
 
     def __init__(self) -> None:
         self._links = defaultdict[int, list[int]](list)
@@ -32,7 +32,7 @@ class MaxFlow:
         return len(self._room) - 1
 
     def add_source_supply(self, source: int, amount: int) -> None:
-        """Add to a source's supply. As for a sink, `amount` can be negative, down to all that it has."""
+        """Change a source's supply by `amount`, which may be negative as long as the supply is not."""
         for sink in self._links[source] if amount < 0 else ():
             lacking = -amount - self._unsent.get(source, 0)
             if lacking <= 0:
@@ -60,7 +60,7 @@ class MaxFlow:
         self._total += amount
 
     def _augment_shortest_path(self) -> bool:
-        """Send more along a shortest path, on which other sources change sinks. False if there is none."""
+        """Increase the flow along a shortest augmenting path. Return False if there is none."""
         came_by: dict[int, int | None] = dict.fromkeys(self._unsent)
         came_from: dict[int, int] = {}
         queue = list(came_by)
@@ -108,7 +108,10 @@ def idle_gpu_time_while_jobs_wait(
     waiting: Iterable[JobRow],
     window: tuple[int, int],
 ) -> int:
-    """Return idle GPUs times microseconds. All `jobs` take GPUs; only the `waiting` ones ask for them."""
+    """Return the GPU-microseconds that were free although waiting jobs could have used them.
+
+    The GPU usage of all `jobs` counts, but only the demand of the jobs in `waiting`.
+    """
     sources: dict[_JobNeeds, int] = {}
     wanted, used = (
         defaultdict[int, list[tuple[int, Gpus]]](list),
@@ -128,7 +131,7 @@ def idle_gpu_time_while_jobs_wait(
     reach = _NodeMatcher(list(sources), flow)
     for step, period in capacity_steps_with_periods(capacity):
         for at, _ in list(_clipped_start_and_end(period, window))[:1]:
-            steps[at].append((step.node, reach.cached_flow_sinks(step)))
+            steps[at].append((step.node, reach.flow_sinks_for_node(step)))
 
     nodes, total, before = defaultdict[str, _Node](_Node), 0, window[0]
     for at in sorted({*wanted, *used, *steps}):
@@ -144,14 +147,14 @@ def idle_gpu_time_while_jobs_wait(
 
 
 def _clipped_start_and_end(period: GpuPeriod, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
-    """Return when the part of `period` in `window` begins and ends, with 1 and -1."""
+    """Clip the period to the window, and return (start, 1) and (end, -1); nothing if they do not overlap."""
     begin = max(period.begin, window[0])
     end = window[1] if period.end is None else min(period.end, window[1])
     return ((begin, 1), (end, -1)) if begin < end else ()
 
 
 class _Node:
-    """A node that gives its free GPUs to its sinks. After losing GPUs, it can have fewer than are used."""
+    """A node's GPU usage, which feeds its free GPUs into the flow network. Usage may exceed capacity."""
 
     __slots__ = ("_used", "sinks")
 
@@ -174,7 +177,7 @@ class _Node:
 
 
 class _NodeMatcher:
-    """Finds the `sources` that could use a node. Equal nodes are matched once."""
+    """Finds the waiting jobs that could use a node's GPUs. Identical nodes share a cached result."""
 
     def __init__(self, sources: Sequence[_JobNeeds], flow: MaxFlow) -> None:
         self._flow = flow
@@ -186,7 +189,7 @@ class _NodeMatcher:
                 self._by_label[need.node_selector[0] if need.node_selector else None].append((source, need))
         self._names_nodes = any(need.selects_by_node_name for asks in sources for need in asks)
 
-    def cached_flow_sinks(self, step: CapacityStep) -> _Sinks:
+    def flow_sinks_for_node(self, step: CapacityStep) -> _Sinks:
         if step.health is not NodeHealth.SCHEDULABLE or not step.gpus:
             return ()
         kind = (

@@ -30,7 +30,7 @@ JOB_CREATOR_KINDS: Final = REPEATING_KINDS | ({"CronWorkflow", "ScheduledSparkAp
 
 
 class OpenJobs(msgspec.Struct):
-    """The open jobs, by id. `unsettled` has the ids of those that the events of the last time changed."""
+    """The jobs still tracked, by id. `unsettled` has the ids of those changed at the latest event time."""
 
     jobs: dict[str, TrackedJob] = {}
     unsettled: dict[str, None] = {}
@@ -38,7 +38,7 @@ class OpenJobs(msgspec.Struct):
 
 
 class JobIndex:
-    """An index of the open jobs, which it also changes. `job_of` has the job of each Pod or part."""
+    """Assigns Pods, groups and workload objects to tracked jobs; `job_of` maps each to its job."""
 
     def __init__(self, state: State, open_jobs: OpenJobs) -> None:
         self._state, self._kept = state, open_jobs
@@ -60,7 +60,7 @@ class JobIndex:
             job.changed = at
 
     def find_or_create_job(self, subject: str, maker: OwnerMetadata) -> TrackedJob:
-        """Return the job of a member. For the object of a job, `maker` is that object itself."""
+        """Return the job of a Pod, group or workload object. A workload object counts as its own owner."""
         if not (maker.owners or maker.labels):
             return self._job_for_ownerless_member(subject)
         namespace, unseen = subject.split("/")[1], list[str]()
@@ -156,14 +156,14 @@ class JobIndex:
             self.remove_job(old)
 
     def adopt_early_members(self, subject: str, uid: str, job: TrackedJob) -> None:
-        """Move to `job` the members that were assigned to the name `subject` before that object arrived."""
+        """Move to `job` the Pods and groups that were seen before their owner, `subject`, arrived."""
         for early in [each for each in self._named.get(subject, ()) if each.uid in ("", uid)]:
             for member in (*early.parts, *early.pods):
                 self.reassign_member(member, job)
 
     def end_run_of_scaled_down_service(self, job: TrackedJob, at: int) -> None:
-        """End the run of a service scaled to zero. Its Pods stay with it; its parts go to the next run."""
-        self._update_job_if_just_started(job)
+        """End the run of a service scaled to zero. Its Pods stay; its other objects move to a new run."""
+        self._recompute_job_before_removal(job)
         following, job.is_deleted = self._new_job(job.subject, job.uid), True
         following.labels = job.labels
         for subject, part in list(job.parts.items()):
@@ -174,7 +174,7 @@ class JobIndex:
     def remove_deleted_member(self, subject: str, at: int) -> None:
         if (job := self.job_of.get(subject)) is None:
             return
-        self._update_job_if_just_started(job)
+        self._recompute_job_before_removal(job)
         pod = job.pods.get(subject)
         if pod is None and job.parts[subject].is_top:
             job.is_deleted = True
@@ -186,8 +186,8 @@ class JobIndex:
                 job.accounts.record_if_preempted(pod)
             job.accounts.add_pod_gpu_periods(pod)
 
-    def _update_job_if_just_started(self, job: TrackedJob) -> None:
-        """Update `job` now: it may have started at this very time, with a member that is about to go."""
+    def _recompute_job_before_removal(self, job: TrackedJob) -> None:
+        """Recompute the job's state before a member is removed, so that a simultaneous start is not lost."""
         if (job.life.started is None or job.counts.undated) and job.id in self._kept.unsettled:
             job.recompute_stage_and_demand()
 

@@ -44,7 +44,7 @@ class TemplateGpus(NamedTuple):
     counts: GpuCounts
 
     def gpus_per_pod(self, owner: Mapping[str, Any], template: Mapping[str, Any] | None) -> PodGpus:
-        """Return the GPUs of one Pod of a `template` in the object `owner`. Raises one of PARSE_ERRORS."""
+        """Return the GPUs that one Pod of a Pod template requests. Raises one of PARSE_ERRORS."""
         namespace, template = owner["metadata"].get("namespace") or "", template or {}
         if self.state.read_objects.get(LIMIT_RANGE.name):  # their defaults can request GPUs
             msgspec.convert(template.get("spec") or {}, TrimmedPodSpec)
@@ -53,8 +53,8 @@ class TemplateGpus(NamedTuple):
         fraction = parse_gpu_fraction((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)
 
-    def names_missing_claim(self, owner: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
-        """Whether a `template` that `gpus_per_pod` has read names a missing claim or claim template."""
+    def refers_to_missing_claim(self, owner: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
+        """Whether a Pod template refers to a ResourceClaim or claim template that does not exist."""
         namespace, devices = owner["metadata"].get("namespace") or "", self.state.devices
         return any(
             f"{namespace}/{each.get('resourceClaimName')}" not in devices.claims
@@ -64,13 +64,14 @@ class TemplateGpus(NamedTuple):
 
 
 class TrackedPart(msgspec.Struct, array_like=True, gc=False):
-    """A group, or an object that wants so many `pods` with so many `gpus` in all, and `needs` some to start.
+    """A group or workload object (such as a Job) that belongs to a tracked job.
 
-    `holds` means that it gates its job: it is suspended or not admitted; `admitted` is when that last ended,
-    0 if never. It `is_top` if it is the job itself. The creation of one that `is_standing` does not begin a
-    wait: it is a service that is older than the log, or is scaled to zero. `ran` is a time at which it had
-    started. `asks` and `labels` are those of its templates. Its `gpus` can be too few if it `lacks_claim`, or
-    if it `is_composed`: then its controller makes the templates, and the parts below it have them.
+    `pods`, `gpus`: the totals that it wants. `needs`: the Pods needed to start. `holds`: it is suspended or
+    not admitted. `admitted`: when that last ended, 0 if never. `is_top`: it is the job's own object.
+    `is_standing`: it is a service older than the log or scaled to zero, so its creation begins no wait.
+    `ran`: a time by which it had started. `asks` and `labels` come from its Pod templates. `gpus` can be too
+    low if a claim is missing (`lacks_claim`), or if only its child objects have the templates
+    (`is_composed`).
     """
 
     maker: OwnerMetadata
@@ -96,14 +97,14 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
     is_composed: bool = False
 
     def set_gated(self, is_gated: bool, seen: SeenTime, reported_at: int | None = None) -> None:
-        """Note whether the part gates its job now. `reported_at` is its object's admission time."""
+        """Record whether this object blocks its job's admission, and the time when it stops doing so."""
         is_undated = self.admitted in (0, seen.at)  # a verdict comes first, and has only the log's time
         if not is_gated and (self.holds or (reported_at is not None and is_undated)):
             self.admitted = seen.log_or_object_time(reported_at)
         self.holds = is_gated
 
     def detect_relevant_change(self, kind: str, stored: ReadObject) -> bool:
-        """Whether an update needs parsing: half of a Job's only count Pods, or repeat `Suspended`."""
+        """Whether an update needs parsing. Job updates that only count Pods or repeat `Suspended` do not."""
         if kind != BatchJobReader.declared.name:
             return True
         job = _decode_spec(stored.body)
@@ -113,7 +114,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
     def update_from_job_manifest(
         self, gpus: TemplateGpus, reader: JobReader, manifest: Mapping[str, Any], seen: SeenTime
     ) -> bool:
-        """Read the object of a job; return whether it was just scaled to zero. Raises PARSE_ERRORS."""
+        """Update from a job's manifest; return whether it was just scaled to zero. Raises PARSE_ERRORS."""
         facts = reader.parse_job(manifest)
         end = facts.succeeded or facts.failed
         self.ended = None if end is None else self.ended or seen.log_or_object_time(end.since or None)
@@ -134,7 +135,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
             facts = reader.parse_job({**manifest, "status": {}})  # what it wanted
         roles = reader.roles_for_quota(manifest, facts) if self.holds else facts.roles
         self._set_gpu_requests((role.number, gpus.gpus_per_pod(manifest, role.template)) for role in roles)
-        self.lacks_claim = any(gpus.names_missing_claim(manifest, role.template) for role in roles)
+        self.lacks_claim = any(gpus.refers_to_missing_claim(manifest, role.template) for role in roles)
         self.is_composed = any(role.template is None for role in roles)
         self.labels = _template_labels(roles[0].template) if roles else {}
         had_pods, self.pods = self.pods, sum(role.number for role in facts.roles)
@@ -156,7 +157,7 @@ class TrackedPart(msgspec.Struct, array_like=True, gc=False):
         self.asks = tuple(each.need for number, each in pods if number and each.need is not None)
 
     def update_from_queue_status(self, kind: str, stored: ReadObject, seen: SeenTime) -> list[int]:
-        """Read an object of one of the QUEUED_KINDS; return the times of its new preemptions."""
+        """Update from a Kueue Workload or a Volcano or KAI PodGroup; return new preemption times."""
         queued = _decode_queued(stored.body)
         spec, status = queued.spec, queued.status
         if kind != KUEUE_WORKLOAD.name:
@@ -226,7 +227,7 @@ class _Status(_Fields, frozen=True):
     scheduling_stats: _Statistics = _Statistics()
 
     def condition_transition_time(self, name: str, status: str = "True") -> int | None:
-        """Return when the condition got `status`; None if it has another. No time counts as newest."""
+        """Return when a condition changed to `status`: far in the future if undated, None if it has not."""
         for each in self.conditions:
             if each.type == name and each.status == status:
                 return parse_time_or(each.last_transition_time, 2**62)

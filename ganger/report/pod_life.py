@@ -27,13 +27,13 @@ _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
 
 class SeenTime(NamedTuple):
-    """The time `at` which the log saw a change. It is late if the object's time is `slack` earlier."""
+    """The time when the log recorded a change, and the delay (`slack`) beyond which it counts as late."""
 
     at: int
     slack: int = 2 * SECOND
 
     def log_or_object_time(self, own: int | None) -> int:
-        """Prefer the log's time, which is finer; use `own` if the log is late, as in a list or a gap."""
+        """Return the log's finer time, or the object's own timestamp if the log saw the change late."""
         return own if own is not None and own < self.at - self.slack else self.at
 
 
@@ -45,12 +45,13 @@ _ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
 
 
 class PodLife(msgspec.Struct, array_like=True, gc=False):
-    """A Pod's times and GPUs: `gpus` on `node` from `charged` until `released`, and others `before`.
+    """The lifecycle times and GPU usage of one Pod.
 
-    `released` is None for a Pod that had ended when it was first seen, until its job finds a time. It
-    `is_exact` if it is the Pod's `finishedAt`. `preempted` is when it became a victim. It `is_leaving` if it
-    failed or is being deleted, and `may_not_have_run` if it failed before the log saw it run. It
-    `is_failing` while a main container is down after a failure, and `cannot_start` if none has ever begun.
+    It uses `gpus` from `charged` until `released`; `before` has its earlier usage. `released` is None for a
+    Pod first seen after its end, until its job estimates a time. `is_exact`: that time is the Pod's
+    `finishedAt`. `preempted`: when it became a victim. `is_leaving`: it failed or is being deleted.
+    `may_not_have_run`: it failed before it was seen running. `is_failing`: a main container is down after a
+    failure. `cannot_start`: also, none has ever started.
     """
 
     maker: OwnerMetadata
@@ -96,7 +97,7 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
             self.released, self.is_exact = seen.log_or_object_time(times.finished), times.finished is not None
 
     def _update_start_times(self, pod: Pod, seen: SeenTime, scheduled: int | None) -> None:
-        """Set `bound` and `started`. If the log missed the start, the Pod's `startTime` dates it."""
+        """Set when the Pod was bound and started, using its `startTime` if the log missed the start."""
         phase, start_time = pod.phase, pod.started_us
         if (phase == "Failed" and self.may_not_have_run) or (phase == "Running" and self.cannot_start):
             return

@@ -61,7 +61,7 @@ def build_projection(
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Projection:
-    """Build rows for at least the jobs created, or using or wanting GPUs, in a window (microseconds).
+    """Build a report's job and capacity rows, with at least the jobs active in a window (microseconds).
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     Raises ProjectionStopped if `stop` returns True before it has all rows.
@@ -136,7 +136,7 @@ def _rows_from_cache_and_new_events(
         cached = cache.load(since)
     except StoreError as error:  # as for a role without rights on these tables
         cached, may_save = None, False
-        _add_note_once(cluster, f"the cache of reports was not read: {error}")
+        _add_cluster_note_once(cluster, f"the cache of reports was not read: {error}")
     resumed = None if cached is None else _resume_from_cache(cluster, cached, stop)
     if resumed is None:
         cache.replace_on_next_save()
@@ -165,7 +165,7 @@ def _rows_from_cache_and_new_events(
 
 
 def _events_until_stopped(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]:
-    """Yield `events` until `stop`, but at least one, so that each try gets further."""
+    """Yield events until `stop()` returns True, but at least one, so that each call makes progress."""
     for event in events:
         yield event
         if stop():
@@ -175,7 +175,7 @@ def _events_until_stopped(stop: Callable[[], bool], events: Iterable[Event]) -> 
 def _resume_from_cache(
     cluster: Cluster, cached: CachedReport, stop: Callable[[], bool]
 ) -> tuple[JobTracker, list[JobRow], list[CapacityStep]] | None:
-    """Restore the tracker and the rows; None if the cache does not match its format."""
+    """Restore the job tracker and its job and capacity rows from the cache; None if it cannot be decoded."""
     steps, _, saved = cached.body.partition(b"\n")
     try:
         tracker = JobTracker(cluster, cluster.state_at(cached.position), saved)
@@ -196,24 +196,24 @@ def _read_events(log: EventLog, after: int, until: int) -> Iterator[Event]:
 def _save_checkpoint(
     cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]
 ) -> bool:
-    """Return whether the checkpoint was saved."""
+    """Save the tracker's state and the finished jobs in the report cache; return whether that worked."""
     try:
         last = cluster.log.get(position)
         cluster.log.head()  # raises if `last` is of another history than what was folded
         rows = [(_latest_time_in_row(each), _encode(each)) for each in closed]
         return last is not None and cache.save(position, last.hash, body, rows)
     except StoreError as error:
-        _add_note_once(cluster, f"the cache of reports was not saved: {error}")
+        _add_cluster_note_once(cluster, f"the cache of reports was not saved: {error}")
         return False
 
 
-def _add_note_once(cluster: Cluster, text: str) -> None:
+def _add_cluster_note_once(cluster: Cluster, text: str) -> None:
     if text not in cluster.notes:
         cluster.notes.append(text)
 
 
 def _latest_time_in_row(job: JobRow) -> int:
-    """The latest time in the row of a job that is over. A window that begins after it does not need it."""
+    """Return a finished job's latest timestamp. Reports that begin after it can skip the job."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
 
@@ -222,7 +222,7 @@ def _latest_time_in_row(job: JobRow) -> int:
 
 
 def split_shared_claim_gpus(jobs: Sequence[JobRow]) -> list[JobRow]:
-    """Divide shared claims among their Pods. `jobs` must have all users of a claim at the relevant times."""
+    """Divide each shared ResourceClaim's GPUs equally among its Pods, whose jobs must all be in `jobs`."""
     changes = defaultdict[str, Counter[int]](Counter)
     sharing = set()
     for number, job in enumerate(jobs):

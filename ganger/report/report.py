@@ -54,11 +54,11 @@ def build_report(
     by: GroupBy = "namespace",
     is_shown: Callable[[str], bool] = lambda _: True,
 ) -> Report:
-    """The report from `since` to just before `until`, in microseconds; None leaves that side open.
+    """Sum up GPU-hours and waits from `since` to before `until` (microseconds; None for no limit).
 
-    It is about the jobs in namespaces that are shown. The other jobs count only in that their GPUs are not
-    idle. Groups with the most GPU-hours come first; sizes are sorted by size, and jobs by their creation.
-    Raises BadRequest if `since` is after `until`, or if `by` is no grouping.
+    Only jobs in visible namespaces are reported, but the GPUs of other jobs do not count as idle. Groups with
+    the most GPU-hours come first; sizes are sorted by size, and jobs by their creation. Raises BadRequest if
+    `since` is after `until`, or if `by` is no grouping.
     """
     check_grouping(by)
     first, last = EARLIEST if since is None else since, LATEST if until is None else until
@@ -154,7 +154,7 @@ class _JobGroupTotals:
 
 
 def _gpu_time_in_window(periods: Iterable[GpuPeriod], begin: int, end: int) -> int:
-    """GPUs times microseconds, from `begin` to `end`. It runs for each job: `min` and `max` are slower."""
+    """Return the GPU-microseconds from `begin` to `end`. Avoids `min` and `max` for speed."""
     total = 0
     for each in periods:
         first = each.begin if each.begin > begin else begin
@@ -178,7 +178,7 @@ def _sorted_report_groups(
 def _report_groups_by_model(
     sums: defaultdict[str, _JobGroupTotals], offered: Counter[str]
 ) -> tuple[ReportGroup, ...]:
-    """Return a group for each GPU model, also for one that no job used."""
+    """Return a report row for each GPU model, including models that no job used."""
     groups = _sorted_report_groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
     return tuple(replace(each, allocatable_gpu_hours=_to_gpu_hours(offered[each.name])) for each in groups)
 
@@ -202,7 +202,7 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
 def _window_coverage_notes(
     projection: Projection, since: int | None, until: int | None, older: int
 ) -> Iterator[str]:
-    """Yield notes on what the source lacks of the window. `older` jobs were created before it begins."""
+    """Yield notes on parts of the report's time range that the log misses, and on jobs older than the log."""
     begin, end = projection.begin, projection.end
     covered = f"The source has only the time from {rfc3339(begin)} to {rfc3339(end)}"
     if since is not None and since == until:
@@ -220,7 +220,7 @@ def _window_coverage_notes(
 
 
 def _inexact_gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
-    """Yield notes on missing or guessed GPU-hours. `unknown` are resources with a guessed share."""
+    """Yield notes on GPU-hours that are missing, or that rest on a guessed fraction of a GPU."""
     if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
         jobs_without = count_noun(count, "job")
         yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
@@ -233,5 +233,5 @@ def _to_gpu_hours(gpu_time: int) -> float:
 
 
 def _to_hours(microseconds: int) -> float:
-    """Rounded to a millionth of an hour, which is 3,600 microseconds."""
+    """Convert microseconds to hours, rounded to six decimals."""
     return (microseconds + 1800) // 3600 / 1_000_000

@@ -33,7 +33,7 @@ class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_def
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A run of a job. `id` distinguishes it from an earlier one with the same name.
+    """The report data of one run of a job. `id` distinguishes runs with the same name.
 
     Its times and its `stage` are those of its `JobLifecycle`. A job without a queue that was never suspended
     is admitted when it is created. `queue` is empty if it has none.
@@ -88,10 +88,10 @@ class NodeHealth(enum.IntEnum):
 
 
 class CapacityStep(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
-    """A node's allocatable GPUs from a time on. Of its steps with one time, the last counts.
+    """A node's allocatable GPUs from a given time on. Of several steps at the same time, the last wins.
 
-    Nodes that are older than the log count from the time 0. `labels` are only those that jobs have selected,
-    and `unknown` the resources whose share of a card is a guess. `Cards` has the other fields.
+    Nodes older than the log count from time 0. `labels` has only the labels that jobs select by. `unknown`
+    lists resources whose fraction of a GPU is guessed. See `Cards` for the other fields.
     """
 
     at: int
@@ -107,9 +107,9 @@ class CapacityStep(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_
 
 
 class Projection(NamedTuple):
-    """The jobs and the capacity from `begin` to `end`. `jobs` are sorted by `created`, then `id`.
+    """The input of a report: job rows (sorted by creation, then id) and node capacity over a time range.
 
-    `notes` are sentences on what it lacks, such as the jobs that were deleted before a file was saved.
+    `notes` describe missing data, such as the jobs that were deleted before a file was saved.
     """
 
     begin: int

@@ -38,7 +38,7 @@ def grouping_label_key(by: GroupBy) -> str | None:
 
 
 def grouping_error_message(by: object) -> str | None:
-    """Return why `by` is not a valid grouping; None if it is."""
+    """Return an error message if the report's group-by option is invalid; else None."""
     from ganger.domain.admission.names import qualified_name_errors  # `why` needs none of it
 
     if not isinstance(by, str) or (key := grouping_label_key(by)) is None:

@@ -24,18 +24,19 @@ from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, P
 from ganger.report.rows import GpuPeriod, JobRow
 
 
-def _zero_per_stage() -> list[int]:
+def _zero_counts_by_stage() -> list[int]:
     return [0] * len(STAGES)
 
 
 class PodCounts(msgspec.Struct, array_like=True, gc=False):
-    """A job's `pods` and their `own` GPUs, by stage. `placed` and `ran` count the Pods with these times.
+    """A job's numbers of Pods and of their unshared GPUs, by Pod stage.
 
-    `shared` has for each shared claim its GPUs, and its users by stage. Some Pods may be `undated`.
+    `placed` and `ran` count the Pods that were bound and that started. `shared` maps each shared claim to its
+    GPUs and its Pods per stage. `undated` is set if some Pod's end time is unknown.
     """
 
-    pods: list[int] = msgspec.field(default_factory=_zero_per_stage)
-    own: list[Gpus] = msgspec.field(default_factory=_zero_per_stage)
+    pods: list[int] = msgspec.field(default_factory=_zero_counts_by_stage)
+    own: list[Gpus] = msgspec.field(default_factory=_zero_counts_by_stage)
     shared: dict[str, tuple[Gpus, list[int]]] = {}
     placed: int = 0
     ran: int = 0
@@ -43,11 +44,11 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
     undated: int = 0
 
     def add(self, pod: PodLife, sign: int) -> None:
-        """Add `pod`, or with -1 take it out before it changes."""
+        """Add a Pod to the counts (`sign` 1), or subtract it before it changes (`sign` -1)."""
         self.pods[pod.stage] += sign
         self.own[pod.stage] += sign * pod.gpus.own
         for claim, gpus in pod.gpus.shared:
-            users = self.shared.pop(claim)[1] if claim in self.shared else _zero_per_stage()
+            users = self.shared.pop(claim)[1] if claim in self.shared else _zero_counts_by_stage()
             users[pod.stage] += sign
             if any(users):
                 self.shared[claim] = gpus, users
@@ -80,7 +81,7 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
         return self.gpus_of_active_pods - self._gpus_in_stages(ON_NODE, SUCCEEDED)
 
     @property
-    def gpus_succeeded(self) -> Gpus:
+    def gpus_of_succeeded_pods(self) -> Gpus:
         return self.own[SUCCEEDED]
 
     @property
@@ -100,7 +101,7 @@ _SAME_PREEMPTION_US: Final = 60 * SECOND
 
 
 class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
-    """A job's preemptions and GPU periods so far. It `wants` so many GPUs since `wants_since`."""
+    """A job's past preemptions and GPU usage, and the GPUs that it currently waits for (`wants`)."""
 
     preempted: list[int] = []
     allocated: list[GpuPeriod] = []
@@ -145,7 +146,7 @@ class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
 
 
 def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
-    """Merge `new` into an equal last period, as is common for the Pods of a gang on one node."""
+    """Append a GPU period, or add its GPUs to the last one if they differ in nothing else."""
     last = periods[-1] if periods and not new.claim else None
     if last is not None and last.node == new.node and replace(last, gpus=new.gpus) == new:
         periods[-1] = replace(new, gpus=last.gpus + new.gpus)
@@ -157,7 +158,7 @@ _JOB: Final = BatchJobReader.declared.name
 
 
 class _PartsSummary(NamedTuple):
-    """The sum of what the parts of a job report. `needs` is 0 if none reports it."""
+    """Totals over a job's groups and workload objects. `needs` is its minimum of Pods, 0 if unknown."""
 
     top: TrackedPart | None
     wanted: int
@@ -169,12 +170,12 @@ class _PartsSummary(NamedTuple):
 
 
 class TrackedJob(msgspec.Struct, array_like=True, gc=False):
-    """An open job, with its existing `pods` and `parts` by subject. `uid` is empty if only labels name it.
+    """A job whose report row can still change, with its Pods and its other objects (`parts`).
 
-    Until it `has_begun` to want Pods, its life has only the creation of its oldest part. `changed` is the
-    latest time of a change. It `is_old_service` if its first Pods may be gone since before the log began.
-    `awaited` are Pods that own a member and were not seen yet. `asks` are those of its Pods.
-    `namespace_labels` are those from when it got its nodes.
+    `uid` is empty if the job is known only from labels. `has_begun`: it has wanted Pods; until then, `life`
+    has only a creation time. `changed`: the time of its last change. `is_old_service`: its first Pods may
+    have gone before the log began. `awaited`: Pods not yet seen that own one of its members. `asks`: its
+    Pods' GPU needs. `namespace_labels` date from when it was bound.
     """
 
     id: str
@@ -208,17 +209,17 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         else:
             self.parts[subject] = member
         if isinstance(member, PodLife) or not member.is_standing:
-            self.note_creation_time(member.created)
+            self.record_wait_start(member.created)
         elif not self.has_begun:
             self.life.created = min(self.life.created, member.created)
 
-    def note_creation_time(self, created: int) -> None:
-        """Note that a member which begins the job's wait was created at this time."""
+    def record_wait_start(self, created: int) -> None:
+        """Start the job's wait at a member's creation time, unless it began earlier."""
         self.life.created = min(self.life.created, created) if self.has_begun else created
         self.has_begun = True
 
     def owner_job_end_time(self, pod: PodLife) -> int:
-        """Return when the Job that owns `pod` ended, else LATEST. An older log lacks the Pod's own end."""
+        """Return when the Pod's Job ended, else LATEST. Needed for old logs, which lack Pod end times."""
         namespace = self.subject.split("/")[1]
         for kind, name, uid in pod.maker.owners:
             part = self.parts.get(f"{kind}/{namespace}/{name}") if kind == _JOB else None
@@ -226,7 +227,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
                 return part.ended
         return LATEST
 
-    def correct_pod_end_times(self, pods: Iterable[PodLife]) -> None:
+    def cap_pod_end_times_at_job_end(self, pods: Iterable[PodLife]) -> None:
         """Limit the Pods' end times to that of their Job, since the log may have seen them late."""
         for pod in pods:
             if pod.released is not None and not pod.is_exact:
@@ -250,7 +251,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.gpus = (
                 present if has_all else max(summary.gpus, present) or self.gpus or counts.gpus_of_all_pods
             )
-            self._update_start_times(summary)
+            self._update_bind_and_start_times(summary)
         elif not summary.gpus:
             self.gpus = max(self.gpus, present)
         self._update_stage(summary)
@@ -259,7 +260,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         self._update_gpu_demand(summary, had_nodes=had_nodes)
 
     def _summarize_parts(self) -> _PartsSummary:
-        """Sum up the job's parts. Only the highest that want Pods count, as they include those below."""
+        """Total the Pods and GPUs that the job's objects want. The top object overrides those it owns."""
         top, wanted, needs, gpus, admitted = None, 0, 0, 0, 0
         groups, gang, gang_gpus = 0, 0, 0
         is_queued, is_suspended, is_inactive = self.counts.pods[GATED] > 0, False, False
@@ -286,11 +287,14 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         )
 
     def _pods_needed_to_start(self, summary: _PartsSummary) -> int:
-        """Return the minimum that the job's parts report, else the number of its active Pods."""
+        """Return the job's declared minimum of Pods, else the number of its pending and bound Pods."""
         return summary.needs or self.counts.pending_or_bound_count or 1
 
-    def _update_start_times(self, summary: _PartsSummary) -> None:
-        """Date admission, binding and start. Leaving Pods count only while no possible successor waits."""
+    def _update_bind_and_start_times(self, summary: _PartsSummary) -> None:
+        """Set when the job was admitted, bound and started.
+
+        A gang's failed or terminating Pods do not count while a possible replacement is pending.
+        """
         life, counts = self.life, self.counts
         needed = 1 if self.is_old_service else self._pods_needed_to_start(summary)
         if life.admitted is None and not summary.is_held:
@@ -316,7 +320,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             life.move_to(JobState.RUNNING, started)
 
     def _update_stage(self, summary: _PartsSummary) -> None:
-        """Update the stage. If no object reports its end, a job has ended for as long as it has no Pods."""
+        """Update the job's stage. Unless an object reports its end, it counts as ended while without Pods."""
         life, counts, top = self.life, self.counts, summary.top
         if counts.pending_or_bound_count:
             ended = None
@@ -337,7 +341,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             is_gated=summary.is_held,
         )
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
-        # `_update_start_times` has the times of first steps.
+        # `_update_bind_and_start_times` has the times of first steps.
         life.move_to(min(stage, JobState(reached)), self.changed)
 
     def _end_time_of_groups(self) -> int | None:
@@ -347,13 +351,16 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         return max(part.ended or 0 for part in self.parts.values())
 
     def _update_gpu_demand(self, summary: _PartsSummary, *, had_nodes: bool) -> None:
-        """Update the wanted GPUs. A job seen late wanted all from its creation until it had nodes.
+        """Update the number of GPUs that the job is waiting for.
 
-        Once it has had nodes, only a queue stops its controller from making Pods.
+        A job first seen late is assumed to have waited for all its GPUs from creation to binding. Once it was
+        bound, Pods not yet created count only while a queue gates the job.
         """
         life, accounts, gpus = self.life, self.accounts, self.counts.gpus_waiting
         if life.bound is None or summary.is_held:
-            gpus += max(0, summary.gpus - self.counts.gpus_of_active_pods - self.counts.gpus_succeeded)
+            gpus += max(
+                0, summary.gpus - self.counts.gpus_of_active_pods - self.counts.gpus_of_succeeded_pods
+            )
         if accounts.wants_since is None:
             accounts.wants, accounts.wants_since = 0 if summary.is_paused else self.gpus, 0
         if life.bound is not None and not had_nodes:
@@ -362,7 +369,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         accounts.set_wanted_gpus(0 if is_over else gpus, life.ended or self.changed)
 
     def _estimate_pod_end_times(self) -> None:
-        """Assume that a Pod ended before its successor was made, and at the latest with its Job or job."""
+        """Estimate unknown Pod end times from the next Pod's creation, or else from the job's end."""
         creation_times = sorted(pod.created for pod in self.pods.values())
         undated = [(pod.charged, subject, pod) for subject, pod in self.pods.items() if pod.lacks_end_time]
         for begin, subject, pod in sorted(undated):
@@ -401,11 +408,11 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def counts_in_report(self) -> bool:
-        """Return True once the job has begun, or wants Pods: not for a service scaled to zero."""
+        """Whether the job wants or ever wanted Pods. A service that was always scaled to zero does not."""
         return self.has_begun or any(part.is_top and part.pods for part in self.parts.values())
 
     def build_row(self, queue: str, of_namespace: Mapping[str, str]) -> JobRow:
-        """Build the row of the settled job. This adds the open periods to the job's own accounts."""
+        """Build the job's report row. Side effect: adds ongoing GPU periods to the job's history."""
         self.infer_start_from_status()
         accounts = self.accounts
         life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ascending_timestamps()
@@ -434,6 +441,6 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
 
 def _nth_earliest(number: int, times: Iterable[int | None]) -> int | None:
-    """Return the time by which `number` of `times` had come; None if there are fewer."""
+    """Return the n-th earliest of the times, ignoring None; None if there are too few."""
     known = sorted(each for each in times if each is not None)
     return known[number - 1] if len(known) >= number else None

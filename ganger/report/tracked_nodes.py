@@ -16,10 +16,10 @@ from ganger.report.rows import CapacityStep, NodeHealth
 
 
 class NodeSteps(msgspec.Struct):
-    """The changes of node capacity not handed over yet. `latest` has those in force, by GPU node.
+    """The node capacity changes not yet collected for the report, and each GPU node's latest ones.
 
-    `not_ready` has since when a node is so, 0 if that is unknown. `selected` are the keys of the labels that
-    jobs have selected. It is `in_first_list` until a node changes while the log watches.
+    `not_ready` maps nodes to when they became NotReady, 0 if unknown. `selected` has the label keys that jobs
+    select by. `in_first_list` is True until a node changes after the initial list.
     """
 
     steps: list[CapacityStep] = []
@@ -39,7 +39,7 @@ class _Node(msgspec.Struct):
 
 
 class TrackedNodes:
-    """Records the nodes' capacity steps in `kept`. `counts` has the GPUs of the State as it is now."""
+    """Records how each node's GPU capacity changes over time. `counts` has the current GPU counts."""
 
     def __init__(self, state: State, kept: NodeSteps) -> None:
         self._state, self.kept, self.counts = state, kept, GpuCounts(state)
@@ -58,9 +58,9 @@ class TrackedNodes:
             self.kept.not_ready[node] = 0
 
     def record_capacity(self, nodes: list[str], at: int, *, is_late: bool) -> set[str]:
-        """Note what `nodes` have now. Returns those on which the GPUs of Pods may count otherwise.
+        """Record the nodes' current GPU capacity. Return the nodes whose Pods' GPUs need recounting.
 
-        A list does not include nodes that are gone. So those of the first list count from the time 0.
+        Nodes of the initial list count from time 0, since that list lacks the nodes deleted earlier.
         """
         kept, changed = self.kept, set()
         self.counts.invalidate(nodes)
@@ -80,7 +80,7 @@ class TrackedNodes:
         return changed
 
     def track_selected_labels(self, needs: Iterable[GpuNeed]) -> None:
-        """Add the labels that `needs` read to the steps, which store no other labels."""
+        """Start recording the node labels that these GPU needs select by. Other labels are not stored."""
         kept = self.kept
         if keys := {key for need in needs for key in need.label_keys() if key not in kept.selected}:
             kept.selected = sorted({*kept.selected, *keys})
@@ -95,7 +95,7 @@ class TrackedNodes:
             del self.kept.latest[node]
 
     def _backdated_capacity_steps(self, step: CapacityStep) -> list[CapacityStep]:
-        """Date `step` back to time 0. A node counts as not ready only since its condition changed."""
+        """Backdate a node's capacity to time 0, but its NotReady state only to when that began."""
         if not (since := min(self.kept.not_ready.get(step.node, 0), step.at)):
             return [replace(step, at=0)]
         taints = tuple(each for each in step.taints if each.key not in NOT_READY_TAINTS)

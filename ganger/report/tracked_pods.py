@@ -63,7 +63,7 @@ class TrackedPods:
         job = self._filing.find_or_create_job(pod.subject, maker)
         if not job.pods:
             job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
-        self._record_gpu_need(job, life)
+        self._add_pod_gpu_need_to_job(job, life)
         if maker.owners:
             kind = maker.owners[0].kind
             job.is_service |= kind in _SERVING_OWNERS
@@ -75,7 +75,7 @@ class TrackedPods:
             self._move_ownerless_group_to_job(pod)
         return life
 
-    def _record_gpu_need(self, job: TrackedJob, life: PodLife) -> None:
+    def _add_pod_gpu_need_to_job(self, job: TrackedJob, life: PodLife) -> None:
         if (need := life.gpus.need) is not None and need not in job.asks and len(job.asks) < _MAX_NEEDS:
             job.asks += (need,)
             self._nodes.track_selected_labels((need,))
@@ -118,12 +118,12 @@ class TrackedPods:
         if life.bound is None:  # it may have got its node, or its claims
             had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
             if not had_gpus:
-                self._record_gpu_need(job, life)
+                self._add_pod_gpu_need_to_job(job, life)
         life.update_from_pod(pod, self.seen, times)
         job.counts.add(life, 1)
         if stage != life.stage or started != life.started:
             if stage <= ON_NODE < life.stage and life.node:
-                job.correct_pod_end_times((life,))
+                job.cap_pod_end_times_at_job_end((life,))
                 job.accounts.record_if_preempted(life)
             ended = life.released if life.is_exact else None
             self._filing.mark_job_changed(
@@ -146,7 +146,7 @@ class TrackedPods:
                 job.accounts.record_if_preempted(life)
 
     def update_container_failures(self, key: str, stored: ReadObject | None) -> None:
-        """Apply `stored`, the PodStatus of the Pod `key`; None if its containers no longer fail."""
+        """Update a Pod's container failures from its recorded status; None means that they have ended."""
         if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is None:
             return
         life, status = job.pods[subject], {} if stored is None else stored.manifest["status"]
@@ -167,7 +167,7 @@ class TrackedPods:
             job.counts.add(life, -1)
             life.set_gpus(gpus, self.seen.at)
             job.counts.add(life, 1)
-            self._record_gpu_need(job, life)
+            self._add_pod_gpu_need_to_job(job, life)
             self._filing.mark_job_changed(job, self.seen.at)
 
     def recount_gpus_on_nodes(self, nodes: Collection[str]) -> None:

@@ -55,9 +55,9 @@ class _Checkpoint(msgspec.Struct):
 
 
 class JobTracker:
-    """Folds events into `state` and into rows.
+    """Applies log events to a State, and builds the report's job and capacity rows from them.
 
-    `saved` is what `serialize_checkpoint` gave at the position of `state`.
+    To resume, pass as `saved` the checkpoint that was serialized at the same log position as `state`.
     """
 
     FORMAT: Final = FORMAT
@@ -74,11 +74,11 @@ class JobTracker:
             self._load_initial_state(cluster)
 
     def fold_events(self, events: Iterable[ev.Event]) -> None:
-        """Fold `events` into the State, and note what they do. Raises CorruptLog as `fold` does."""
-        fold(self.state, self._dispatch_events(events))
+        """Apply events to the State and to the tracked jobs. Raises CorruptLog for an invalid event."""
+        fold(self.state, self._yield_then_handle_events(events))
 
     def pop_closed_rows(self) -> tuple[list[JobRow], list[CapacityStep]]:
-        """Remove and return the rows that can never change again, and the new steps of the nodes."""
+        """Remove and return the rows of finished jobs, and the new changes of node capacity."""
         kept = self._kept
         taken, kept.closed, kept.nodes.steps = (kept.closed, kept.nodes.steps), [], []
         return taken
@@ -91,7 +91,7 @@ class JobTracker:
         return list(map(self._build_row, copies))
 
     def row_id_of(self, record: Pod | Group) -> str | None:
-        """Return the id of the row of the job of `record`; None once that row is closed."""
+        """Return the report row id of a Pod's or group's job; None if that job is no longer tracked."""
         job = self._filing.job_of.get(record.subject)
         return None if job is None else job.id
 
@@ -114,7 +114,7 @@ class JobTracker:
         return SeenTime(at, 0) if is_list else SeenTime(at)
 
     def _load_initial_state(self, cluster: Cluster) -> None:
-        """Add the objects of the State as if a list had returned them."""
+        """Start tracking the nodes, jobs, groups and Pods that exist where the log begins."""
         state = self.state
         groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)
         pods = sorted(state.pods.values(), key=lambda each: each.arrival)
@@ -139,7 +139,7 @@ class JobTracker:
         for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
             self._pods.update_container_failures(key, found)
 
-    def _dispatch_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
+    def _yield_then_handle_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
         """Yield `events`, and call the handler of each after `fold` has applied it."""
         pods, notes = self._pods, self._notes
         for event in events:
@@ -163,7 +163,7 @@ class JobTracker:
         kept.unsettled.clear()
 
     def _has_ended_for_good(self, job: TrackedJob) -> bool:
-        """Whether no more Pods can come. The rest of a list can bring Pods of a job that ended earlier."""
+        """Whether the job can get no more Pods. False if it ended earlier: its Pods may yet be listed."""
         if job.life.started is None or job.life.ended != self._pods.seen.at:
             return False
         if job.subject.startswith(f"{POD.name}/"):
@@ -248,7 +248,7 @@ class JobTracker:
             self._pods.recount_gpus(f"{namespace}/{user.name}")
 
     def _recount_node_gpus(self, nodes: list[str], cause: object) -> None:
-        """Record the capacity of `nodes`. The object in the event `cause` shows if the log saw it late."""
+        """Record the nodes' GPU capacity, and recount their Pods' GPUs. `cause` is the triggering event."""
         seen, is_late, manifest = self._pods.seen, False, getattr(cause, "object", None)
         if isinstance(manifest, msgspec.Raw) and self._kept.nodes.in_first_list:
             created = parse_time_or(read_metadata(manifest).creation_timestamp, seen.at)
@@ -371,9 +371,9 @@ class TrackedParts:
         is_scaled_to_zero = self._update_part_from_manifest(part, kind, manifest)
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=True)
         if was_standing and part.pods and not job.has_begun:
-            job.note_creation_time(at)
+            job.record_wait_start(at)
         if part.ended is not None and part.ended < at:
-            job.correct_pod_end_times(job.pods.values())
+            job.cap_pod_end_times_at_job_end(job.pods.values())
         if (
             is_scaled_to_zero
             and job.has_begun
@@ -409,7 +409,7 @@ class TrackedParts:
         self._copy_labels_and_gpu_needs_to_job(job, part, manifest, is_update=False)
         self._filing.adopt_early_members(short_subject, stored.uid, job)
         if part.ended is not None:
-            job.correct_pod_end_times(job.pods.values())
+            job.cap_pod_end_times_at_job_end(job.pods.values())
 
     def _update_part_from_manifest(self, part: TrackedPart, kind: str, manifest: Mapping[str, Any]) -> bool:
         """Update `part` from `manifest`; return whether the job was just scaled to zero."""
@@ -424,7 +424,7 @@ class TrackedParts:
         return False
 
     def recount_jobs_lacking_claims(self, key: str) -> None:
-        """Count GPUs again for the jobs that were applied before their claim or claim template."""
+        """Recount the GPUs of jobs that were seen before their ResourceClaim or claim template existed."""
         namespace = key.partition("/")[0]
         for subject in sorted(each for each in self._lacking_claims if each.split("/")[1] == namespace):
             self._lacking_claims.remove(subject)
@@ -439,9 +439,10 @@ class TrackedParts:
     def _copy_labels_and_gpu_needs_to_job(
         self, job: TrackedJob, part: TrackedPart, manifest: Mapping[str, Any], *, is_update: bool
     ) -> None:
-        """Copy from the templates until the job has Pods. The labels of its top object override theirs.
+        """Give a job without Pods the labels and GPU needs of its Pod templates.
 
-        Once it has had nodes, a new value of a label would move its past GPU-hours to another group.
+        The labels of the job's own object take precedence. Their values are frozen once the job is bound, or
+        its past GPU-hours would move to another group of the report.
         """
         if part.is_top:
             own = manifest["metadata"].get("labels") or {}

@@ -46,7 +46,7 @@ class Actuator(Protocol):
         """Send requests and read answers, without waiting. Returns the facts to commit, as one batch."""
 
     def close(self) -> None:
-        """The leader's term has ended. No turn follows."""
+        """Stop all work because this replica no longer leads. No further call follows."""
 
 
 # Whether a decision is still valid when it is carried out. The API server checks none of this.
@@ -56,7 +56,7 @@ _NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity")
 
 
 def node_rejection_reason(state: State, pod: Pod) -> str | None:
-    """Return why the node of the assumed `pod` cannot take it any more; None if it can."""
+    """Return why an assumed Pod no longer fits on its chosen node; None if it still fits."""
     name = str(pod.node)
     if name not in state.nodes:
         return f'node "{name}" not found'
@@ -86,7 +86,7 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
 
 
 def _count_members_with_node(state: State, leaf: str) -> int:
-    """Count the Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
+    """Count a PodGroup's Pods that have a node, plus the workers expected to follow a placed leader Pod."""
     bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
     followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
     return len(bound) + followers
@@ -95,6 +95,6 @@ def _count_members_with_node(state: State, leaf: str) -> int:
 def latest_decision_event_for_pod(
     cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]
 ) -> Event | None:
-    """The newest event of this `kind` about `pod`; None if the log was cut after it."""
+    """Return the Pod's newest PodAssumed or PodEvicted event, as `kind` selects; None if it was pruned."""
     history = cluster.log.history(pod.subject, newest_first=True)
     return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

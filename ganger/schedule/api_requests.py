@@ -38,9 +38,9 @@ _TRANSIENT: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPSt
 
 
 class WriteRequest(NamedTuple):
-    """A request to the API server. `path` has its query, and a PATCH is strategic by default.
+    """A request to the API server. `path` includes the query; a PATCH defaults to a strategic merge.
 
-    `urgent` requests go before all others. Otherwise the `lane`s take turns, and each preserves its order.
+    Urgent requests are sent first. A lane is a named FIFO queue, and lanes are served round-robin.
     """
 
     method: Literal["GET", "POST", "PATCH", "DELETE"]
@@ -99,7 +99,7 @@ _Queued = tuple[WriteRequest, Future[ServerAnswer]]
 class RequestPool:
     """Sends requests to the API server of `access`, on up to `connections` threads.
 
-    `leads` is asked just before each request, and `wake` is called after each answer, both on those threads.
+    These threads call `leads` before each request, to check leadership, and `wake` after each response.
     """
 
     def __init__(

@@ -47,7 +47,7 @@ class Binder:
         if turn_context.is_first:
             self.close()
         for barrier in self._barriers:
-            barrier.drop_unassumed_members(turn_context.cluster.state)
+            barrier.drop_pods_no_longer_assumed(turn_context.cluster.state)
         self._barriers = [barrier for barrier in self._barriers if barrier.members]
         self._barriers += self._barriers_for_newly_assumed_pods(turn_context)
         return [
@@ -63,7 +63,7 @@ class Binder:
         self._barriers = []
 
     def _barriers_for_newly_assumed_pods(self, turn_context: TurnContext) -> list["_GangBarrier"]:
-        """One barrier for each decision whose assumed Pods have no barrier yet."""
+        """Group newly assumed Pods by decision, with one barrier per group so that they bind together."""
         state = turn_context.cluster.state
         known = {member.requests.key for barrier in self._barriers for member in barrier.members}
         decisions: dict[tuple[str, int | None], list[Pod]] = {}
@@ -79,7 +79,7 @@ class Binder:
 
 
 class _MemberBinding:
-    """The binding of one assumed Pod. `position` is its PodAssumed's; None if of an earlier leader."""
+    """The binding of one assumed Pod. `position` locates its decision in the log; None if inherited."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str, position: int | None) -> None:
         self.requests = PodRequests(turn_context, pod, entity)
@@ -193,7 +193,7 @@ class _GangBarrier:
         if any(member.may_land for member in self.members):
             self._failure = below_minimum_message(turn_context.cluster.state, pods)
 
-    def drop_unassumed_members(self, state: State) -> None:
+    def drop_pods_no_longer_assumed(self, state: State) -> None:
         left = []
         for member in self.members:
             key = member.requests.key
@@ -221,7 +221,7 @@ class _GangBarrier:
                 member.fail(problem)
         # 2. Pass the barrier once all unbound members have passed their dry run. One failure fails all.
         if not self._is_passed:
-            self._pass_or_fail_all_members(state)
+            self._allow_or_fail_gang_binding(state)
         # 3. Send dry runs once all members have their claims, and real bindings after the barrier.
         if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
             for member in self.members:
@@ -252,8 +252,8 @@ class _GangBarrier:
         is_due = may_be_sent and (self._is_passed or not member.has_passed)
         return node_rejection_reason(state, pod) if is_due else None
 
-    def _pass_or_fail_all_members(self, state: State) -> None:
-        """Pass the barrier once all dry runs have passed, fail all members, or go on waiting."""
+    def _allow_or_fail_gang_binding(self, state: State) -> None:
+        """Allow binding once every Pod has passed its dry run; fail all Pods if one has failed."""
         for member in self.members:
             if member.requests.is_leaving:
                 self._failure = self._failure or f"Pod {member.requests.key} is being deleted"
@@ -269,7 +269,7 @@ class _GangBarrier:
                 member.fail(self._failure)
 
     def _pop_failed_bindings(self, state: State) -> Iterator[BindingFailed | NodeRefused]:
-        """Fail the bindings that can no longer succeed. Before the barrier, all members fail together."""
+        """Remove failed bindings and yield their events. Until binding is allowed, the gang fails as one."""
         failed = []
         for member in self.members:
             pod = state.pods[member.requests.key]

@@ -25,7 +25,7 @@ from ganger.schedule.status_patches import changed_conditions, find_condition
 
 
 class DesiredPodStatus(NamedTuple):
-    """The status to write. `condition` is None for an untried Pod, whose condition on the server stays."""
+    """The status to write to a pending Pod. A `condition` of None leaves its PodScheduled condition as is."""
 
     key: str
     uid: str
@@ -51,11 +51,10 @@ class DesiredPodStatus(NamedTuple):
 def desired_pod_status(
     state: State, entity: Entity, pod: Pod, short: str = "", reserved: str = ""
 ) -> DesiredPodStatus | None:
-    """The desired status of `pod`; None if there is nothing to write.
+    """Return the status that a pending Pod should have; None if there is nothing to write.
 
-    `short` is the sentence for a gang that is partly bound. `reserved` is the sentence for a Pod that is
-    unschedulable while nodes are reserved for another job. The API server itself writes the condition of a
-    Pod with scheduling gates.
+    `short` and `reserved` extend its message: on a partly bound gang, and on nodes reserved for another job.
+    A Pod with scheduling gates is skipped, since the API server writes its condition.
     """
     if pod.spec.gates or pod.deletion is not None:
         return None
@@ -76,7 +75,7 @@ def desired_pod_status(
 
 
 def _describe_gang_topology_labels(state: State, pod: Pod) -> str:
-    """Sentences that name the labels of the gang's topology constraints, which Kubernetes' texts omit."""
+    """Describe the node labels that the gang's topology constraints use, which Kubernetes' messages omit."""
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
     sentences = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
@@ -85,7 +84,7 @@ def _describe_gang_topology_labels(state: State, pod: Pod) -> str:
 
 
 def ignored_topology_message(state: State, pod: Pod) -> str:
-    """Return a sentence if `pod` prefers one domain of a label that no node has, which does not block it."""
+    """Return a warning if no node has the label of the Pod's preferred topology; else an empty string."""
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     racks = (*(each.preference for each in groups), pod.rack and pod.rack.preference)
     rack = next(filter(None, racks), None)
@@ -145,7 +144,7 @@ class DesiredGroupStatus(NamedTuple):
 
 
 def desired_group_status(state: State, group: Group) -> DesiredGroupStatus | None:
-    """The desired status of `group`; None if there is nothing to write, or it is no object on the server.
+    """Return the conditions to write on a group; None if there are none, or it is not a native group.
 
     The State counts a group as scheduled from the decision on. The condition is written only once a quorum is
     bound.

@@ -13,7 +13,7 @@ from ganger.schedule.status_patches import find_condition
 
 
 def awaits_eviction(pod: Pod) -> bool:
-    """Whether the log has decided to delete `pod`, and the watch has not shown that yet."""
+    """Whether the scheduler has decided to evict the Pod, but its deletion has not been observed yet."""
     return pod.deletion is not None and not pod.deletion_observed
 
 

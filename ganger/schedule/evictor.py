@@ -77,7 +77,7 @@ class Evictor:
         return [*facts, *self._cancel_nominations(state, refused), *_clear_gated_nominations(state)]
 
     def _cancel_nominations(self, state: State, preemptors: set[str]) -> Iterator[Payload]:
-        """End the nominations of `preemptors`, whose dry runs were refused and whose victims are spared."""
+        """Yield events that clear the nominated nodes of preemptors whose binding dry run was refused."""
         for name, dry_run in list(self._dry_runs.items()):
             if dry_run.entity in preemptors:
                 pod = state.pods[self._dry_runs.pop(name).key]
@@ -91,7 +91,7 @@ class Evictor:
         self._victims, self._dry_runs = {}, {}
 
     def _dry_run_preemptor_bindings(self, turn_context: TurnContext) -> dict[str, bool]:
-        """For each preemptor that still waits: whether all its nominated Pods have passed their dry run."""
+        """Dry-run the bindings of each waiting preemptor; return, by preemptor, whether all have passed."""
         state = turn_context.cluster.state
         preemptors = {victim.preemptor for victim in self._victims.values()}
         before, self._dry_runs = self._dry_runs, {}
@@ -106,7 +106,7 @@ class Evictor:
 
 
 def _clear_gated_nominations(state: State) -> Iterator[Payload]:
-    """Under the policy `gpu`, a gang that cannot be tried loses its nominations when its victims end."""
+    """Under the policy `gpu`, yield events that clear gated Pods' nominations once their victims are gone."""
     for pod in map(state.pods.__getitem__, state.nominated if state.policy is not None else ()):
         entity = state.entity_of(pod)
         if entity is None or entity.gate is None or pod.spec.scheduler not in state.schedules:
@@ -154,7 +154,7 @@ class _Eviction:
         self._is_marked = self._is_marked_by_others = False
 
     def advance_eviction(self, turn_context: TurnContext, *, can_bind: bool | None) -> bool:
-        """Take the answer and send the next request. Returns whether the Pod is spared for certain.
+        """Handle the last response and send the next request. Return True if the eviction is cancelled.
 
         `can_bind` is whether the preemptor has passed its dry runs; None if the Pod is not to be evicted.
         """

@@ -34,7 +34,7 @@ log = logging.getLogger("ganger.recorder")
 
 @dataclass(eq=False)
 class _EventSeries:
-    """An Event and its repeats. `told` is the count that the server has, 0 if it lacks the Event."""
+    """A Kubernetes Event and its repeats. `told` is the count written to the API server so far."""
 
     event: dict[str, Any]
     last_us: int
@@ -55,7 +55,7 @@ class _EventSeries:
 
 
 class EventWriter:
-    """Writes one Event for each Pod and reason. A new note replaces that Event, even if it is unwritten."""
+    """Writes one Kubernetes Event per Pod and reason. A new message replaces an Event not yet written."""
 
     def __init__(self) -> None:
         self.dropped = 0
@@ -69,7 +69,7 @@ class EventWriter:
         self._problem: int | None = None
 
     def queue_event(self, pod: Pod, what: EventType, note: str, now: int, *, by: str = "") -> None:
-        """Queue an Event about `pod`. It is reported `by` the Pod's scheduler, unless another is given."""
+        """Queue a Kubernetes Event about a Pod. `by` names the reporter; by default the Pod's scheduler."""
         key, note = (pod.uid, what.reason), truncate_note(note)
         series = self._series.pop(key, None)
         if series is not None and series.event["note"] == note:
@@ -89,7 +89,7 @@ class EventWriter:
             del self._waiting[oldest]
             self.dropped += 1
 
-    def drop_events_of_pod(self, uid: str) -> None:
+    def drop_events_of_deleted_pod(self, uid: str) -> None:
         """Drop the queued Events of the deleted Pod `uid`, except those about its eviction."""
         for reason in self._reasons:
             series = self._series.pop((uid, reason), None)
@@ -97,7 +97,7 @@ class EventWriter:
                 self._waiting.pop(series, None)
 
     def advance(self, requests: RequestSender, now: int) -> None:
-        """Read the answers, and send what is next."""
+        """Handle the API server's responses, and send the Events that are due, within the rate limit."""
         for series, (future, count) in list(self._in_flight.items()):
             if future.done():
                 del self._in_flight[series]

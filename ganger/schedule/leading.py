@@ -33,8 +33,8 @@ log = logging.getLogger("ganger.recorder")
 class Leadership:
     """A context manager that renews `lease` on a thread, and releases it on exit.
 
-    `taken_s` is a time by the clock `steady` just before the lease was taken. `after` is the previous holder,
-    if that holder had not released the lease.
+    `taken_s` is the time just before the lease was taken, on the monotonic clock `steady`. `after` is the
+    previous holder, if that holder had not released the lease.
     """
 
     def __init__(
@@ -65,11 +65,11 @@ class Leadership:
             log.warning("the lease could not be released, so another replica must wait for it: %s", error)
 
     def is_leading(self) -> bool:
-        """Whether the store has lately confirmed the lease, and has not failed since. For any thread."""
+        """Whether the store recently confirmed the lease, and has not failed since. Thread-safe."""
         return self.lease_obstacle() is None
 
     def lease_obstacle(self) -> Obstacle | None:
-        """Return why the lease must not be relied on, if so. For any thread."""
+        """Return why this replica cannot rely on its lease; None if it can. Thread-safe."""
         if self._lost is not None or self._ended.is_set():
             return _ENDED
         return None if self._steady() < self._until_s else self._failure
@@ -102,7 +102,7 @@ class Leadership:
 
 
 class LeaderCandidate:
-    """The process `name`, which wants the lease of `stream`. `steady` is a clock in seconds."""
+    """A replica that competes for the leader lease of a log. `steady` is a monotonic clock in seconds."""
 
     def __init__(self, store: Store, stream: str, name: str, steady: Callable[[], float]) -> None:
         self._store = store
@@ -114,9 +114,9 @@ class LeaderCandidate:
         self._checked_until_s = 0.0
 
     def try_acquire_lease(self, *, is_fit: bool = True) -> Leadership | None:
-        """Take the lease if this process `is_fit`, unless a running process has it. Raises StoreError.
+        """Take the leader lease; None if a live process has it, or `is_fit` is False. Raises StoreError.
 
-        A standby must know whether it could write. So now and then it locks the stream, as a write does.
+        While waiting, it periodically takes the log's write lock, to verify that it could write.
         """
         standing, began = read_lease_status(self._store, self._stream), self._steady()
         holder, beat, epoch = (

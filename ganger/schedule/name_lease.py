@@ -45,7 +45,7 @@ class NameTaken(GangerError):
 
 
 class NameLease:
-    """The Lease of the scheduler `name`, for the replica that has `lead`. Only `release` waits."""
+    """The Kubernetes Lease by which the leader claims its scheduler name. Only `release` blocks."""
 
     def __init__(
         self, name: str, lead: Leadership, requests: RequestSender, steady: Callable[[], float]
@@ -72,13 +72,13 @@ class NameLease:
         self._failure: Obstacle | None = None
         """The reason why this replica has not got the Lease since it was last written."""
 
-    def obstacle_to_acting(self) -> Obstacle | None:
+    def find_obstacle_to_scheduling(self) -> Obstacle | None:
         if self._is_unknown or (self._version is not None and self._steady() < self._trusted_until_s):
             return None
         return self._failure or self._unanswered
 
     def acquire_or_renew(self, config: SchedulerConfigured) -> None:
-        """Take the next step to get or renew the Lease. A renewal publishes `config`. Raises NameTaken."""
+        """Acquire or renew the Lease without blocking, and publish the policy on it. Raises NameTaken."""
         if self._asked is not None and self._asked[1].done():
             (method, answer), self._asked = self._asked, None
             self._handle_answer(method, answer.result())
@@ -173,7 +173,7 @@ class NameLease:
     def _build_set_holder_request(
         self, version: str | None, holder: str, policy: str | None = None
     ) -> WriteRequest:
-        """The request that sets `holder`, if the Lease still has `version`, or does not exist (None).
+        """Build a request that sets the Lease's holder at a resourceVersion, or with None creates it.
 
         A missing Lease is created by server-side apply, because RBAC can allow an apply for one name, but not
         a POST. The apply conflicts with an apply by another field manager. A patch without a `policy` removes
@@ -185,7 +185,7 @@ class NameLease:
         return WriteRequest("PATCH", self._path, {"metadata": metadata, "spec": _lease_spec(holder)})
 
 
-def lease_dry_run_probe(name: str, holder: str) -> Probe:
+def build_lease_dry_run_probe(name: str, holder: str) -> Probe:
     name = _OTHER_LEASES.get(name, name)
 
     def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:

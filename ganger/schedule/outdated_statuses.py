@@ -31,7 +31,7 @@ MAX_PER_TURN: Final = 200
 
 
 class NodesLeftOut(NamedTuple):
-    """Whether some nodes that could take a Pod of an entity are reserved for another, or are avoided."""
+    """Two flags for a pending job: whether nodes that fit it are reserved for another job, or avoided."""
 
     reserved: bool
     avoided: bool
@@ -44,7 +44,7 @@ def has_reserved_or_avoided_nodes(state: State, entity: Entity, now: int) -> Nod
 
 
 class _Bucket(NamedTuple):
-    """The key of waiting entities that are alike in whether nodes are reserved or avoided for them."""
+    """A key shared by pending Pods and groups for which the same nodes are reserved or avoided."""
 
     left_out: NodesLeftOut
     priority: int
@@ -73,14 +73,14 @@ class OutdatedStatuses:
         self._suspects: set[_Bucket] = set()
 
     def invalidate_all(self) -> None:
-        """Let all entities count as outdated, over the next turns."""
+        """Mark the status of every pending Pod and group as outdated, to be redone in batches."""
         self._unchecked = dict.fromkeys(self._seen, True)
 
-    def cached_reserved_or_avoided(self, name: str) -> NodesLeftOut:
+    def cached_node_exclusion_flags(self, name: str) -> NodesLeftOut:
         return self._seen[name][1].left_out
 
     def find_outdated_and_gone(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
-        """The entities that are outdated since the last call, and the names of those that left the queue."""
+        """Return the queued Pods and groups whose status is stale, and the names of those that left."""
         queue, entities = state.queue, state.queue.entities
         changed = list(queue.names_changed_since(self._version))[::-1] if queue is self._queue else entities
         self._queue, self._version = queue, queue.newest_version
@@ -99,7 +99,7 @@ class OutdatedStatuses:
         return outdated, gone
 
     def _track_reservations(self, state: State, now: int) -> list[str]:
-        """Note what is reserved or avoided. Returns the entities that gain or lose a reservation."""
+        """Track reserved and avoided nodes. Return the names of jobs that gained or lost a reservation."""
         setbacks = state.gpu.setbacks
         reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
         refusing = setbacks.has_refusing_nodes and (state.position, next_timer_expiry(state, now))
@@ -130,7 +130,7 @@ class OutdatedStatuses:
             self._unchecked.setdefault(name, False)
 
     def _index_entity(self, state: State, entity: Entity, now: int) -> object:
-        """Put `entity` into its bucket. Returns all values that decide its Pods' status."""
+        """Index a queued Pod or group, and return the values that determine its Pods' status."""
         name, refused = entity.name, self._refused_jobs
         is_apart = name in self._named or (bool(refused) and job_subject_of_entity(state, entity) in refused)
         kind = _Bucket(
@@ -147,7 +147,7 @@ class OutdatedStatuses:
         return values
 
     def _unindex_entity(self, name: str) -> object:
-        """Undo `_index_entity`, and return what it has returned; None for an unknown entity."""
+        """Remove a Pod or group from the index; return its stored status inputs, None if unknown."""
         if name not in self._seen:
             return None
         values, kind = self._seen.pop(name)

@@ -38,7 +38,7 @@ def node_refused_event(pod: Pod, node: str, answer: ServerAnswer) -> NodeRefused
 
 
 class PodRequests:
-    """The one open request about `pod`, and what the API server's answers have shown of the Pod."""
+    """Sends API requests about one Pod, one at a time, and tracks what the responses show of it."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, lane: str) -> None:
         self.key, self.uid = pod.key, pod.uid
@@ -57,7 +57,7 @@ class PodRequests:
 
     @property
     def in_flight_purpose(self) -> str | None:
-        """The purpose of the request whose answer was not taken yet."""
+        """Return the purpose, such as `bind`, of the outstanding request; None if there is none."""
         return None if self._asked is None else self._asked[0]
 
     @property
@@ -75,9 +75,9 @@ class PodRequests:
         below: str = "",
         body: Any = None,
     ) -> None:
-        """Send a request to the path of the Pod, followed by `below`.
+        """Send an API request about the Pod; `below` is a path suffix such as `/status`.
 
-        `pop_response` returns `purpose` with it.
+        `purpose` is a label that `pop_response` returns with the response.
         """
         request = WriteRequest(method, pod_api_path(self.key) + below, body, urgent=True, lane=self._lane)
         self._asked = purpose, turn_context.requests.send(request)
@@ -88,7 +88,7 @@ class PodRequests:
     def send_binding(
         self, turn_context: TurnContext, node: str, annotations: Mapping[str, str], *, is_dry: bool
     ) -> None:
-        """Send a binding with the purpose BIND, or CHECK for a dry run, which has no resourceVersion."""
+        """Send the Pod's Binding, or a dry run of it, which has no resourceVersion precondition."""
         metadata = {
             "name": self.key.partition("/")[2],
             "uid": self.uid,
@@ -116,7 +116,7 @@ class PodRequests:
     def invalidate_in_flight(
         self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]
     ) -> None:
-        """Set `condition`, so that no earlier request can succeed any more."""
+        """Patch a condition to change the Pod's resourceVersion, so that earlier requests fail."""
         # A patch that changes nothing preserves the resourceVersion. The Pod cannot have this message
         # already.
         message = f"{condition['message']} (at resourceVersion {self.version})"
@@ -141,7 +141,7 @@ class PodRequests:
         return purpose, answer
 
     def is_final_refusal(self, purpose: str, answer: ServerAnswer) -> bool:
-        """Whether it is no use to repeat the dry run or the binding that got `answer`."""
+        """Whether a failed binding or dry run should not be retried: a permanent error, or lasting 500s."""
         times = self._server_errors
         has_lasted = len(times) >= MAX_SERVER_ERRORS and times[-1] - times[0] >= ERROR_SPAN_US[purpose]
         return answer.is_permanent_refusal or has_lasted

@@ -52,7 +52,10 @@ class _OwnReview(msgspec.Struct):
 
 
 def check_rbac_permissions(client: ApiClient) -> None:
-    """Raise RequestRefused with all rights that are missing. An unread kind would count as empty."""
+    """Raise RequestRefused, listing every RBAC permission that the scheduler needs but lacks.
+
+    Read permissions count too, since a kind that cannot be listed would seem to have no objects.
+    """
     kinds = [
         each.kind
         for each in discover_collections(client, ())
@@ -90,14 +93,17 @@ def build_access_review(right: NeededRight) -> dict[str, object]:
 
 
 class Probe(NamedTuple):
-    """A test request, and a function that reads its answer. Unless `is_certain`, real ones may pass."""
+    """A harmless test request, and a function that turns its response into an Obstacle or None.
+
+    If `is_certain` is False, real requests may succeed although the probe fails.
+    """
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
     is_certain: bool = True
 
 
-def _permission_probe(reason: ObstacleReason, right: NeededRight) -> Probe:
+def _build_rbac_probe(reason: ObstacleReason, right: NeededRight) -> Probe:
     return Probe(
         WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right)),
         partial(_access_review_obstacle, reason, right),
@@ -114,10 +120,11 @@ def _access_review_obstacle(
     return None  # a server that fails reviews may still take bindings
 
 
-def binding_dry_run_probe(figures: SchedulerMetrics) -> Probe:
-    """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
+def build_binding_dry_run_probe(figures: SchedulerMetrics) -> Probe:
+    """Build a probe that dry-runs a binding of a nonexistent Pod, to test admission control.
 
-    A policy may refuse this Pod alone. So the probe runs only while `figures.doubts_bindings` is set.
+    Admission runs before the Pod is looked up. A policy might refuse only this Pod, so the probe is used only
+    after a real binding has failed.
     """
 
     def obstacle_from_answer(answer: ServerAnswer) -> Obstacle | None:
@@ -132,9 +139,9 @@ def binding_dry_run_probe(figures: SchedulerMetrics) -> Probe:
     return Probe(WriteRequest("POST", path, binding), obstacle_from_answer, is_certain=False)
 
 
-BIND_RIGHT_PROBE: Final = _permission_probe("binding", NeededRight("create", "pods/binding"))
+BIND_RIGHT_PROBE: Final = _build_rbac_probe("binding", NeededRight("create", "pods/binding"))
 READ_RIGHT_PROBES: Final = tuple(
-    _permission_probe("cluster", NeededRight(verb, resource, group))
+    _build_rbac_probe("cluster", NeededRight(verb, resource, group))
     for resource, group in (("nodes", ""), ("pods", ""), ("jobs", "batch"))
     for verb in ("list", "watch")
 )

@@ -32,7 +32,7 @@ class _ScheduledPod(msgspec.Struct):
 
 
 class BatchReconciler:
-    """Reconciles one batch, which will follow `state`. Call it with the observed facts, in order."""
+    """Matches one batch of observed events, in order, against the scheduler's own decisions."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -72,7 +72,7 @@ class BatchReconciler:
             yield fact
 
     def _kubelet_rejection_events(self, seen: ev.ObjectObserved) -> Iterator[ev.NodeRefused]:
-        """Yield NodeRefused for a Pod of ganger that its kubelet has just rejected, under a policy."""
+        """Yield NodeRefused if a kubelet has just rejected one of ganger's Pods. Only under a policy."""
         pod, status = self._state.pods.get(seen.key), msgspec.json.decode(seen.object)["status"]
         if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_our_pod(pod.key):
             return
@@ -142,11 +142,11 @@ class ResourceVersions:
         self._versions: dict[str, dict[str, str]] = {}
 
     def version_of(self, kind: str, key: str) -> str:
-        """The resourceVersion; empty if the object is gone, unseen in this term, or of no built-in kind."""
+        """Return an object's last seen resourceVersion; empty if it is deleted, unseen or a custom kind."""
         return self._versions.get(kind, {}).get(key, "")
 
     def update_from_watch(self, arrivals: Sequence[Arrival]) -> None:
-        """Update from `arrivals`. Skips Events, and custom kinds that share a built-in kind's name."""
+        """Store versions from list and watch results, except for Events and custom resources."""
         for arrival in arrivals:
             if (arrival.scope.api_group, arrival.scope.kind) not in SCHEDULING_KINDS_BY_NAME:
                 continue

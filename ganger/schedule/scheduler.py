@@ -39,12 +39,12 @@ from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.schedule.evictor import Evictor
 from ganger.schedule.leading import LeaderCandidate, Leadership
-from ganger.schedule.name_lease import NameLease, lease_dry_run_probe
+from ganger.schedule.name_lease import NameLease, build_lease_dry_run_probe
 from ganger.schedule.probes import (
     BIND_RIGHT_PROBE,
     READ_RIGHT_PROBES,
     Probe,
-    binding_dry_run_probe,
+    build_binding_dry_run_probe,
     check_rbac_permissions,
 )
 from ganger.schedule.reconcile import BatchReconciler, ResourceVersions
@@ -65,7 +65,7 @@ from ganger.worker.peers import new_process_name
 
 
 class ConfigApplier:
-    """Applies `wanted` for a process that starts now. With None, the log's configuration stays."""
+    """Puts a replica's configuration into the log once. Given None, the log's configuration stays."""
 
     def __init__(self, cluster: Cluster, wanted: SchedulerConfigured | None) -> None:
         self._cluster = cluster
@@ -94,7 +94,7 @@ class ConfigApplier:
 
 
 def _config_comparison_key(config: SchedulerConfigured) -> object:
-    """Return a key that is equal for configurations that decide alike. Only `--name` chooses the Pods."""
+    """Return a key that is equal for configurations that schedule alike, ignoring the scheduler names."""
     profiles = {name: config.profile_of(name) for name in config.scheduler_names}
     own = {name: profile for name, profile in profiles.items() if profile != DEFAULT_PROFILE}
     return replace(config, scheduler_names=(), profiles=()), own
@@ -107,8 +107,9 @@ class Replica:
     """Schedules the cluster of `client` while this replica is the leader, and is a standby otherwise.
 
     Raises a GangerError if an RBAC permission is missing, or if the log records another cluster. `config` is
-    applied when the replica first leads, unless the configuration in the log has changed by then. `because`
-    gives the cause for the Events of an unschedulable gang. `steady` is a monotonic clock in seconds.
+    applied when the replica first leads, unless the configuration in the log has changed by then. The
+    callback `because` finds why a gang is unschedulable, for its Events. `steady` is a monotonic clock in
+    seconds.
     """
 
     def __init__(
@@ -147,7 +148,7 @@ class Replica:
         self._recorder: Recorder | None = None
 
     def run(self) -> None:
-        """Lead or wait until `stop`. Raises as `Recorder.run`, and NameTaken."""
+        """Run as leader or standby until stopped. Raises NameTaken, and the errors of `Recorder.run`."""
         with self._watchdog.run_in_background(self._client.access):
             while (lead := self._wait_for_leadership()) is not None:
                 try:
@@ -169,7 +170,7 @@ class Replica:
             recorder.stop()
 
     def _wait_for_leadership(self) -> Leadership | None:
-        """Wait for the lease; None after `stop`. The State follows the log, so that a takeover is quick."""
+        """Wait for the leader lease, reading the log meanwhile for a quick takeover; None if stopped."""
         self._watchdog.lead = None
         while not self._stopped.is_set():
             try:
@@ -191,7 +192,7 @@ class Replica:
         return None
 
     def _follow_log(self) -> None:
-        """Fold new events. If the store went back, start over like a new process, and configure again."""
+        """Apply new log events. If the store was rolled back, first reload the State and configuration."""
         cluster = self._cluster
         if cluster.log.seen.loss is not None:
             cluster.reload_after_store_rollback()
@@ -201,7 +202,7 @@ class Replica:
 
     @contextmanager
     def _drain_requests_on_store_rollback(self, requests: RequestPool) -> Iterator[None]:
-        """If the store went back, wait for the requests in flight: the next list must show their effect."""
+        """After a store rollback, wait for API requests in flight, so that the next list includes them."""
         try:
             yield
         except GangerError as error:
@@ -246,12 +247,16 @@ class Replica:
                 self._recorder.run()
 
     def _next_watchdog_probes(self) -> list[Probe]:
-        """The probes for the watchdog's next round. A standby also probes reading and the name's Lease."""
+        """Return the next health probes: of binding, and for a standby also of reading and the Lease."""
         found = self._watchdog.current_obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
-            return [BIND_RIGHT_PROBE, *READ_RIGHT_PROBES, lease_dry_run_probe(self._role.name, self._name)]
+            return [
+                BIND_RIGHT_PROBE,
+                *READ_RIGHT_PROBES,
+                build_lease_dry_run_probe(self._role.name, self._name),
+            ]
         return (
-            [BIND_RIGHT_PROBE, binding_dry_run_probe(self.figures)]
+            [BIND_RIGHT_PROBE, build_binding_dry_run_probe(self.figures)]
             if self.figures.doubts_bindings
             else [BIND_RIGHT_PROBE]
         )
@@ -268,7 +273,7 @@ _MIN_DELAY_US: Final = SECOND // 200
 
 
 def create_actuators(reporter: StatusReporter) -> list[Actuator]:
-    """New actuators, in the order of their turns."""
+    """Create the components that carry out decisions (evict, claim, bind, report), in running order."""
     claims = ClaimActuator()
     return [
         # Evictions and bindings come before status and Events.
@@ -318,7 +323,7 @@ class LeaderTerm:
             actuator.close()
 
     def on_arrivals(self, arrivals: Sequence[Arrival]) -> None:
-        """Store the resourceVersions of `arrivals`; renew the Lease. Raises StaleEpoch and NameTaken."""
+        """Store watched objects' resourceVersions, and renew the Lease. Raises StaleEpoch or NameTaken."""
         self._lead.raise_if_lost()
         self._versions.update_from_watch(arrivals)
         if self._lead.is_leading():
@@ -330,7 +335,7 @@ class LeaderTerm:
         Returns the seconds until the next decision is due, or the Obstacle that stops this replica from
         acting.
         """
-        if obstacle := self._lead.lease_obstacle() or self._name_lease.obstacle_to_acting():
+        if obstacle := self._lead.lease_obstacle() or self._name_lease.find_obstacle_to_scheduling():
             return obstacle
         cluster = self._cluster
         with cluster.lock:
@@ -386,7 +391,7 @@ class StuckPods:
         """By uid: since when a Pod has looked stuck."""
 
     def newly_stuck_events(self, state: State, now: int) -> list[PodStuck]:
-        """Return events for newly stuck terminating Pods. One without a grace period gets a moment more."""
+        """Return events for Pods newly stuck in Terminating. A zero grace period gets a second's delay."""
         stuck = new_stuck_events(state, now)
         self._since_us = {each.uid: self._since_us.get(each.uid, now) for each in stuck}
         return [each for each in stuck if not self._is_about_to_be_removed(state, each, now)]

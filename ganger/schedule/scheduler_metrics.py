@@ -10,7 +10,7 @@ from ganger.worker.cluster import Cluster
 
 @dataclass
 class SchedulerMetrics:
-    """The scheduler's metrics. Only the loop writes the numbers. Any thread reads them, and adds `timers`."""
+    """The scheduler's metrics. Only its main loop writes them; any thread may read or add `timers`."""
 
     cluster: Cluster
     leads: Callable[[], bool] = lambda: False
@@ -24,6 +24,6 @@ class SchedulerMetrics:
     timers: list[Callable[[GroupAttempted, float], None]] = field(default_factory=list)
 
     def record_attempt_duration(self, attempt: GroupAttempted, seconds: float) -> None:
-        """Pass to the `timers` that `attempt` took `seconds` until it was committed."""
+        """Report a scheduling attempt's duration, up to its commit, to each registered timer callback."""
         for timer in self.timers:
             timer(attempt, seconds)

@@ -35,7 +35,7 @@ class DesiredStatus(Protocol):
         """The path of the object, in each version in which it may be served."""
 
     def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the fields of the status to patch in the object `found`; empty if there are none."""
+        """Return the status fields in which the live object needs a patch; empty if it is up to date."""
 
 
 @dataclass
@@ -61,7 +61,7 @@ class StatusPatches:
         self._problems: set[int] = set()
 
     def set_desired(self, key: str, wanted: DesiredStatus) -> None:
-        """Write `wanted`, unless that is done or under way."""
+        """Queue a write of an object's desired status, unless the same one is written or queued."""
         if self._wanted.get(key) != wanted:
             self._wanted[key] = wanted
             if (write := self._in_flight.get(key) or self._waiting.get(key)) is None:
@@ -80,7 +80,7 @@ class StatusPatches:
             self.cancel_write(key)
 
     def advance(self, requests: RequestSender, now: int) -> None:
-        """Read the answers, and send what is next."""
+        """Handle the API server's responses, and send the status requests that are due."""
         for key, write in list(self._in_flight.items()):
             if write.future is not None and write.future.done():
                 del self._in_flight[key]
@@ -142,7 +142,7 @@ def backoff_us_after_failures(failures: int) -> int:
 def changed_conditions(
     manifest: Mapping[str, Any], wanted: Mapping[str, StatusCondition]
 ) -> list[dict[str, Any]]:
-    """Return the conditions of `wanted`, which is by type, that `manifest` lacks or has with other values.
+    """Return the desired conditions that the manifest lacks or has with other values.
 
     As in kube-scheduler, lastTransitionTime changes only with the status.
     """

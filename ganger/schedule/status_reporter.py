@@ -75,7 +75,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class StatusReporter:
-    """The Actuator that writes statuses and Kubernetes Events. It never returns facts for the log."""
+    """Writes Pod and group statuses and Kubernetes Events to the API server. Adds nothing to the log."""
 
     def __init__(self, figures: SchedulerMetrics, because: CauseFinder | None) -> None:
         self.figures, self._because = figures, because
@@ -109,7 +109,7 @@ class StatusReporter:
             self._next_reminder_us = now + REMIND_EVERY_US
             self._outdated.invalidate_all()
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
-        self._plan_status_updates(state, now)
+        self._schedule_pod_status_updates(state, now)
         for name in self._short_gangs.find_changed_gangs(state, now):
             self._report_gang_below_minimum(state, name, now)
         # 3. Queue the Pod statuses that are due, and the Events about refusals and new reservations.
@@ -139,7 +139,7 @@ class StatusReporter:
         return dict.fromkeys(state.groups)
 
     def _report_log_event(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
-        """Queue the Event for `payload`, and drop outdated patches. Returns the PodGroups concerned."""
+        """Queue a log event's Kubernetes Event, cancel stale status writes, return affected PodGroups."""
         match payload:
             case ev.GroupAttempted(entity=name):
                 if payload.outcome != "scheduled" and name in state.queue.entities:
@@ -154,7 +154,7 @@ class StatusReporter:
             case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodDeleted(key=key):
                 pod = state.pods.get(key)
                 if isinstance(payload, ev.PodDeleted):
-                    self._events.drop_events_of_pod(payload.uid)
+                    self._events.drop_events_of_deleted_pod(payload.uid)
             case ev.PodAssumed() | ev.PodBound() | ev.PodPlaced() | ev.BindingFailed() | ev.PodEvicted():
                 key = payload.pod
                 self._pods.cancel_write(key)
@@ -203,7 +203,7 @@ class StatusReporter:
                 pass
 
     def _queue_events_for_evicted_pods(self, state: State, now: int) -> None:
-        """Queue the Events of the victims whose deletion the watch has shown, and forget the spared ones."""
+        """Queue an Event for each evicted Pod once its deletion is seen; drop cancelled evictions."""
         for uid, (victim, what, note) in list(self._victims.items()):
             pod = state.pods.get(victim.key)
             if pod is None or pod.uid != uid or pod.deletion_observed:
@@ -224,8 +224,8 @@ class StatusReporter:
             if (wanted := desired_group_status(state, group)) is not None:
                 self._groups.set_desired(subject, wanted)
 
-    def _plan_status_updates(self, state: State, now: int) -> None:
-        """Plan a status update for each entity that has changed, and forget those that left the queue."""
+    def _schedule_pod_status_updates(self, state: State, now: int) -> None:
+        """Schedule status updates for changed pending Pods and groups; forget those no longer queued."""
         outdated, gone = self._outdated.find_outdated_and_gone(state, now)
         for name in gone:
             for by_entity in (self._due_us, self._refused, self._unexplained, self._causes):
@@ -248,7 +248,7 @@ class StatusReporter:
     def _queue_pod_statuses(self, state: State, entity: Entity, now: int) -> None:
         """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
         short = self._short_gangs.sentences.get(entity.name, "")
-        left_out = self._outdated.cached_reserved_or_avoided(entity.name)
+        left_out = self._outdated.cached_node_exclusion_flags(entity.name)
         reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
             reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
@@ -281,7 +281,10 @@ class StatusReporter:
             self._queue_failed_scheduling_events(state, state.queue.entities[name], "", now)
 
     def _explain_gangs_within_time_limit(self, cluster: Cluster, now: int) -> None:
-        """Find why gangs wait, and queue their Events. The first search in a State builds indexes."""
+        """Find why gangs are unschedulable and queue their Events, until a short time budget is spent.
+
+        The budget starts after the first gang, whose search also builds indexes.
+        """
         began, until_s = time.monotonic(), math.inf
         while self._unexplained and time.monotonic() < until_s:
             entity = cluster.state.queue.entities[next(iter(self._unexplained))]
@@ -293,7 +296,7 @@ class StatusReporter:
         self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
 
     def _cached_unschedulable_cause(self, entity: Entity) -> str | None:
-        """The cause of the last refusal of a gang; None if that takes a search."""
+        """Return the cached reason why a gang is unschedulable; None if not cached, empty if none applies."""
         if self._because is None or entity.is_pod or not entity.rejected or entity.gate is not None:
             return ""
         findings, cause = self._causes.get(entity.name, (None, ""))
@@ -318,7 +321,7 @@ class StatusReporter:
 
 
 def event_note_with_cause(message: str, cause: str) -> str:
-    """The note of an Event: `message`, then `cause`. If they are too long, each may use half of the note."""
+    """Append a cause to an Event's message. If too long, each gets at least half the size limit."""
     if not cause:
         return message
     message = message.removesuffix(".") + "."
@@ -340,7 +343,7 @@ _HELD, _KEPT = EventType("NodesHeld", "Normal", "Scheduling"), EventType("RoomKe
 
 
 class NewReservations:
-    """Finds the reservations that have begun. One that moves, or returns for the same wait, is not new."""
+    """Detects newly started node reservations. One that only moves or resumes does not count as new."""
 
     def __init__(self) -> None:
         self._last: Sequence[Reservation] = ()
@@ -359,7 +362,7 @@ class NewReservations:
             self._since_us[name] = each.since_us
             if each.shares and name not in lasting and before.get(name) != each.since_us:
                 what, note = _reservation_event_and_note(state, each)
-                yield from ((pod, what, note) for pod in _pods_to_notify(state, each.entity))
+                yield from ((pod, what, note) for pod in _pods_for_reservation_event(state, each.entity))
 
 
 def _reservation_event_and_note(state: State, reservation: Reservation) -> tuple[EventType, str]:
@@ -382,7 +385,7 @@ def _reservation_event_and_note(state: State, reservation: Reservation) -> tuple
     return _KEPT, f"Reserving capacity on {nodes} for {whom}{until}."
 
 
-def _pods_to_notify(state: State, name: str) -> list[Pod]:
+def _pods_for_reservation_event(state: State, name: str) -> list[Pod]:
     if (
         name in state.gpu.lost_replicas
     ):  # one Pod is enough: a rollout would repeat the Event for each replica
@@ -408,7 +411,7 @@ CHECK_DELAY_US: Final = SECOND
 
 
 class GangsBelowMinimum:
-    """The gangs below their minimum. `sentences` has a message for each, by the subject of its root group."""
+    """Tracks the gangs with fewer bound members than their minimum, with a message for each."""
 
     def __init__(self) -> None:
         self.sentences: dict[str, str] = {}
@@ -447,9 +450,9 @@ class GangsBelowMinimum:
                 continue
             if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
                 tree = state.forest.tree(root)
-                count = _count_toward_minimum(state, tree, Counter())
+                count = _count_members_toward_minimum(state, tree, Counter())
                 if count < root.min_count and name not in state.queue.entities:  # it may be finishing
-                    count = _count_toward_minimum(state, tree, succeeded())
+                    count = _count_members_toward_minimum(state, tree, succeeded())
                 if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
                     sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
@@ -461,7 +464,7 @@ class GangsBelowMinimum:
         return changed
 
 
-def _count_toward_minimum(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
+def _count_members_toward_minimum(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
     stuck = count_stuck_members(state)
     return tree.count_toward_minimum(
         lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf]

@@ -55,9 +55,10 @@ class Watchdog:
         return min(found, key=lambda each: each.is_usual, default=None)
 
     def is_fit_to_lead(self) -> bool:
-        """Whether this replica should have the lease, by its own checks. For any thread.
+        """Whether this replica is healthy enough to lead: no failed probe, cluster error or hung loop.
 
-        The store shows its faults in the heartbeat itself. Another holder of the name stops every replica.
+        Thread-safe. Store faults are left to the heartbeat. A conflict over the scheduler name is ignored,
+        since it affects all replicas alike.
         """
         found = self._progress.obstacle
         is_blind = found is not None and found.reason == "cluster"
@@ -82,7 +83,7 @@ class Watchdog:
                 thread.join()
 
     def log_obstacle(self, now_s: float) -> None:
-        """Log each reason once while nothing can be bound, and log when the last obstacle has gone."""
+        """Log once each reason why this replica cannot bind or take over, and log its recovery."""
         obstacle = self.current_obstacle()
         task = "take over" if self.lead is None else "bind"
         if obstacle is None:

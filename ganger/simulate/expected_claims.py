@@ -17,7 +17,7 @@ from ganger.worker.cluster import Cluster
 
 
 class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
-    """A ResourceClaim that is allocated. A field that is None is not compared."""
+    """A scenario's expected allocation of a ResourceClaim. Fields that are None are not checked."""
 
     devices: list[str] | None = None
     reserved_for: list[str] | None = None
@@ -40,7 +40,7 @@ def _claim_names_in_log(cluster: Cluster) -> Iterator[str]:
 
 
 def _claim_aliases(claim: Mapping[str, Any]) -> list[str]:
-    """Return the claim's own name, and `owner/entry` if it was made for a Pod or a group."""
+    """Return the names by which a scenario may refer to a claim: its own, or `<owner>/<claim entry>`."""
     metadata = claim["metadata"]
     annotations = metadata.get("annotations") or {}
     is_extended = EXTENDED_RESOURCE_ANNOTATION in annotations
@@ -76,7 +76,7 @@ def _format_device(result: Mapping[str, Any]) -> str:
 
 
 def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
-    """Yield a line unless the claim is bound to `wanted`; True means any volume, None not bound."""
+    """Yield a failure message unless the PVC is bound to the expected volume (True: any; None: none)."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
         claim is None
@@ -92,7 +92,7 @@ def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) ->
 
 
 def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
-    """Yield a line unless the claim is unbound and has the selected node `node`."""
+    """Yield a failure message unless the PVC is unbound and has the expected selected-node annotation."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
         claim is None

@@ -20,20 +20,20 @@ from ganger.worker.cycle_worker import Worker
 
 @dataclass(eq=False, slots=True)
 class SimulatedJob:
-    """A job that starts when as many Pods as it `needs` are `on_nodes`, finished ones included."""
+    """A simulated job, which starts once enough of its Pods have nodes. Finished Pods count too."""
 
     life: JobLifecycle
     needs: int
     on_nodes: int
 
     def add_pods_on_nodes(self, more_on_nodes: int, at: int) -> None:
-        """Update the job's stage. A simulated Pod runs as soon as it has a node."""
+        """Change the count of bound Pods and update the job's stage. Simulated Pods run once bound."""
         self.on_nodes += more_on_nodes
         self.life.move_to(job_state_of(self.needs, self.on_nodes, self.on_nodes), at)
 
 
 def ascending_uids() -> Iterator[str]:
-    """Yield fixed uids. Among equal victims the uid decides, so random ones would change the result."""
+    """Yield deterministic uids. They break ties between preemption victims, so they must not be random."""
     return (f"00000000-0000-4000-8000-{number:012x}" for number in count())
 
 
@@ -56,10 +56,10 @@ class JobController(ABC, Generic[JobT]):
         worker.cluster.listen(self._track_pods_and_nodes)
 
     def advance_to_arrival(self, at: int) -> None:
-        """Let time pass until a job arrives `at` that moment.
+        """Run the simulation up to the time when the next job arrives.
 
-        Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order
-        counts among them, and not that of the trace's rows.
+        The policy `gpu` decides nothing at that time until all simultaneous jobs have arrived, so that it
+        orders them itself, whatever their order in the trace.
         """
         if self._worker.cluster.state.policy is None:
             self.run_until(at)
@@ -68,7 +68,7 @@ class JobController(ABC, Generic[JobT]):
             self._clock.advance_to(at)
 
     def run_until(self, until: int | None) -> None:
-        """Do all that is due up to `until`; with None, until nothing more would happen."""
+        """Run the simulation up to the given time; with None, until no work is left."""
         while (due := self._run_due_work()) is not None and (until is None or due <= until):
             self._clock.advance_to(due)
         if until is not None:
@@ -81,7 +81,7 @@ class JobController(ABC, Generic[JobT]):
         return self._worker.next_due()
 
     def _append_follow_up_events(self) -> None:
-        """Append what follows from the last events, which a listener must not do."""
+        """Log reactions to the last events, such as recreated Pods. A log listener must not do that."""
         if self._victims:
             victims, self._victims = self._victims, []
             self._recreate_pods(victims)
@@ -118,7 +118,7 @@ class JobController(ABC, Generic[JobT]):
 
     @abstractmethod
     def _recreate_pods(self, keys: list[str]) -> None:
-        """Add pending Pods like those with these keys, which have gone."""
+        """Recreate the deleted Pods with these keys as pending Pods."""
 
     @abstractmethod
     def _on_pod_bound(self, job: JobT, key: str) -> None: ...

@@ -26,8 +26,8 @@ from ganger.simulate.trace_jobs import (
     MAX_PODS_PER_JOB,
     NAMESPACE,
     TraceJob,
+    rebase_submit_times,
     resource_quantities,
-    shift_times_to_zero,
 )
 from ganger.simulate.trace_tables import (
     DAY_S,
@@ -57,7 +57,7 @@ _UNKNOWN: Final = "whose share of a GPU is unknown"
 
 @lru_cache(maxsize=1024)
 def is_accelerator_tres(tres: str) -> bool:
-    """Whether `tres` counts GPUs, parts of them or other accelerators, unlike `gres/gpumem`."""
+    """Whether a Slurm resource (TRES) counts GPUs, GPU shares or other accelerators; not `gres/gpumem`."""
     name = tres.partition(":")[0]
     return name in _SHARED or (name.startswith("gres/") and is_gpu(name))
 
@@ -70,7 +70,7 @@ class GpuTally:
         self._counted_s = self._used_s = Fraction(0)
 
     def count_whole_gpus(self, devices: Mapping[str, int], nodes: int, duration_s: Seconds) -> int:
-        """Return the whole GPUs on all `nodes` of a job with these amounts of `devices`, by TRES."""
+        """Return a Slurm job's total GPUs, rounding MIG slices, shards and MPS up to whole GPUs."""
         types = {name.partition(":")[2]: n for name, n in devices.items() if name.startswith(f"{_GPU}:")}
         # `gres/gpu` is the sum of the types. A site may log either, or both.
         count = devices.get(_GPU, sum(types.values()))
@@ -102,7 +102,7 @@ class GpuTally:
         yield from (f"{_format_n_jobs_have(count)} {doubt}" for doubt, count in self._doubts.items())
 
     def _count_mig_slices(self, kind: str, count: int) -> tuple[int, Gpus] | None:
-        """Return `count`, and the GPUs of so many devices of this type; None if they are whole GPUs."""
+        """For a MIG device type, return the slice count and its worth in GPUs; None for other types."""
         if (share := _mig_share_of_type(kind)) is not None:
             self._profiles.add(kind)
             return count, share.to_gpus(count)
@@ -113,7 +113,7 @@ class GpuTally:
 
 @lru_cache(maxsize=1024)
 def _mig_share_of_type(kind: str) -> Share | None:
-    """Return the share of a MIG slice of a known size, else None. The rest of the type is the model."""
+    """Return the fraction of a GPU for a Slurm MIG type such as `a100_3g.20gb`; None if unknown."""
     name = kind.lower()
     share = card_share_of_mig_profile(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
     return share if share is not None and share.known else None
@@ -157,13 +157,13 @@ _TRES_RULE: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
 
 
 def has_sacct_header(table: TraceTable) -> bool:
-    """Whether `table` has a header of sacct, also one that lacks columns or `-P`."""
+    """Whether the table's first lines name any sacct column, even if the format is incomplete."""
     words = {word for line in table.first_lines for word in re.findall(r"\w+", line.lower())}
     return not words.isdisjoint(SACCT_COLUMNS)
 
 
 def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
-    """Return the jobs of `table`. Adds to `notes` what was not used, or is uncertain."""
+    """Parse sacct output into jobs. Appends warnings on unused columns and uncertain data to `notes`."""
     if missing := [
         name for name, columns in _REQUIRED_COLUMNS.items() if set(columns).isdisjoint(table.names)
     ]:
@@ -209,7 +209,7 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
         notes.append(
             f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
         )
-    return shift_times_to_zero(list(jobs.values()))
+    return rebase_submit_times(list(jobs.values()))
 
 
 def _bad_sacct_output_error(table: TraceTable, line: int, problem: str) -> BadTrace:
@@ -247,7 +247,7 @@ def _preferred_nonempty_column(row: TraceRow, needed: str) -> str:
 
 
 def _check_truncated_values(row: TraceRow) -> list[str]:
-    """Return the account if sacct has cut it. Raises BadTrace if it has cut a value that a run needs."""
+    """Raise BadTrace if sacct truncated a required value; return the account name if it was truncated."""
     needed = [_preferred_nonempty_column(row, each) for each in ("Submit", "Start", "Elapsed")]
     needed += [_preferred_nonempty_column(row, "AllocTRES")] if "start" in row.fields else []
     for column in needed:
@@ -257,7 +257,7 @@ def _check_truncated_values(row: TraceRow) -> list[str]:
 
 
 def _parse_timestamp(row: TraceRow, column: str) -> Seconds | None:
-    """Parse a date or seconds since 1970. A much smaller number is a spreadsheet's day number."""
+    """Parse a date, epoch seconds or a spreadsheet's day number into seconds since 1970."""
     at = row.parse_time(column)
     return (
         spreadsheet_date_to_seconds(at)
@@ -267,7 +267,7 @@ def _parse_timestamp(row: TraceRow, column: str) -> Seconds | None:
 
 
 def _parse_duration(row: TraceRow, column: str) -> Seconds | None:
-    """Parse a duration. A spreadsheet with day numbers for dates has them for `01:00:00` too."""
+    """Parse a duration into seconds, converting from days if a spreadsheet has stored it so."""
     seconds = row.parse_seconds(column)
     if seconds and column != "elapsedraw" and row.is_number(column):
         is_in_days = seconds % 1 or _parse_timestamp(row, "start") != row.parse_time("start")
@@ -276,7 +276,7 @@ def _parse_duration(row: TraceRow, column: str) -> Seconds | None:
 
 
 def _parse_job(name: str, row: TraceRow, latest: Seconds, tally: GpuTally) -> TraceJob:
-    """Build a job from a row. One that still runs ends at the `latest` time of the log."""
+    """Build a job from an sacct row. A job that is still running ends at the trace's latest time."""
     came, start = (
         _parse_timestamp(row, _preferred_nonempty_column(row, "Submit")),
         _parse_timestamp(row, "start"),
@@ -311,7 +311,7 @@ def _parse_job(name: str, row: TraceRow, latest: Seconds, tally: GpuTally) -> Tr
 
 
 def _unstarted_job_requests(row: TraceRow) -> Mapping[str, str]:
-    """Return one CPU if a job that never started surely needs no GPUs, else nothing. Only that matters."""
+    """Return placeholder requests for a job that never ran: one CPU if it surely needs no GPUs, else none."""
     asked = row.fields.get("reqtres", "")
     return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked and not asked.endswith(_CUT_MARK) else {}
 
@@ -327,7 +327,7 @@ def _run_duration(row: TraceRow, start: Seconds, latest: Seconds) -> Seconds:
 def _split_into_pod_sets(
     row: TraceRow, tally: GpuTally, duration_s: Seconds
 ) -> list[tuple[int, Mapping[str, str]]]:
-    """Spread the job's totals evenly over its nodes, as Pod counts with requests. GPUs stay whole."""
+    """Split a job's resources evenly into one Pod per node, in whole GPUs; return (count, requests) pairs."""
     column = _preferred_nonempty_column(row, "AllocTRES")
     tres = {
         name: amount
@@ -366,7 +366,7 @@ def _split_into_pod_sets(
 
 @lru_cache(maxsize=1024)
 def _parse_tres_amount(text: str, unit: str) -> Fraction | None:
-    """Each unit is 1,024 times the one before. `unit` is that of a plain number."""
+    """Parse an amount such as `64G` (powers of 1,024), with `unit` as the default suffix; None if invalid."""
     found = _AMOUNT.fullmatch(text)
     return found and Fraction(found[1]) * (1 << 10 * ("", *"KMGTP").index(found[2] or unit))
 

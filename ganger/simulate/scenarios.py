@@ -49,7 +49,7 @@ class BadScenario(GangerError):
 
 @dataclass(frozen=True)
 class Scenario:
-    """One scenario file. `steps` are (name, argument) with the number of the step from 1.
+    """A parsed scenario file. Each step is a (name, argument) pair; messages number them from 1.
 
     `controllers` run in addition to the scheduler and the nodes.
     """
@@ -190,7 +190,7 @@ class _ScenarioRun:
         return []
 
     def step_expect(self, argument: Mapping[str, Any]) -> list[str]:
-        """Settle and check. The active queue is read before, since it is empty afterwards."""
+        """Run the scheduler until idle, and return unmet expectations. The queue is checked beforehand."""
         waiting = argument.get("queue")
         faults = self.check_active_queue(waiting) if waiting else []
         self.step_settle()
@@ -314,7 +314,7 @@ class _ScenarioRun:
         return faults
 
     def _has_condition_message(self, kind: str, name: str, recorded: str) -> bool:
-        """Whether a condition of the object has the whole text that was `recorded` from kube-scheduler."""
+        """Whether one of the object's conditions has exactly this kube-scheduler message, once normalized."""
         pod = self.find_pod(name) if kind == "Pod" else None
         group = self.cluster.state.groups.get(_namespaced_key(name) if pod is None else pod.group or "")
         plain = kind != COMPOSITE_POD_GROUP.name and not (group and (group.parent or group.topology_key))
@@ -325,10 +325,9 @@ class _ScenarioRun:
         )
 
     def explanation_texts(self, kind: str, name: str) -> list[str]:
-        """Kubernetes' texts about an object.
+        """Return the messages that explain an object's scheduling state.
 
-        These are in its conditions, for a group also in those of the Pods below it. `why` has the text of a
-        gate, too.
+        They come from its conditions, its Pods' conditions if it is a group, and `ganger why`.
         """
         object_kind, key = _kind_and_key(kind, name)
         shown = self.cluster.get_object(object_kind, key)
@@ -426,7 +425,7 @@ _EXPECTATION_TYPES: Mapping[str, Any] = {
 
 
 def _validate_step(name: str, argument: object) -> None:
-    """Raise ValueError, with the place, if `argument` is not valid for a step."""
+    """Raise ValueError, naming the invalid field, if a scenario step's argument is not valid."""
     given = msgspec.convert(argument, _ARGUMENT_TYPES[name])
     if name == "advance":
         parse_duration_us(given)
@@ -506,7 +505,10 @@ _NOT_FOUND = re.compile(r"^(0/(\d+) nodes are available: .*\.) not found$")
 
 
 def normalize_message(recorded: str, *, plain: bool) -> str:
-    """Return `recorded` as it is compared. `plain`: its group has no topology constraint and no parent."""
+    """Normalize a message recorded from kube-scheduler, for comparison with ganger's.
+
+    `plain` is True for a group without a topology constraint or a parent.
+    """
     text = reword_kube_scheduler_message(recorded, plain=plain)
     return text if plain else strip_composite_group_wording(text)
 
@@ -514,9 +516,8 @@ def normalize_message(recorded: str, *, plain: bool) -> str:
 def reword_kube_scheduler_message(recorded: str, *, plain: bool) -> str:
     """Rewrite a message recorded from kube-scheduler as ganger writes it.
 
-    ganger names placements only for a group that is not `plain`. It does not state that no claims were given
-    back, and states once what preemption found. Where PreFilter has refused a single Pod, it writes what
-    preemption found in place of `not found`.
+    This drops the text on placements (if `plain`), on deallocated claims, and repeated preemption results. A
+    trailing `not found`, left when PreFilter refuses a single Pod, becomes the preemption result.
     """
     text = recorded.replace(_ONE_PLACEMENT, "") if plain else recorded
     text = text.replace(_DEALLOCATION, "")

@@ -68,7 +68,7 @@ def simulate(
     config: SchedulerConfigured | None = None,
     progress: ProgressCallback | None = None,
 ) -> SimulationSummary:
-    """Run `trace` on its first `nodes` nodes (all if None) in an empty cluster, until the last job has ended.
+    """Simulate a trace in an empty cluster until its last job ends. `nodes` limits the node count.
 
     Jobs arrive `speedup` times as fast as in the trace and run as long as there. Raises a GangerError if the
     cluster has events.

@@ -19,7 +19,7 @@ MAX_DEADLINE_S = 2**31 - 1
 
 @dataclass(frozen=True, slots=True)
 class TraceJob:
-    """A job of a trace. `submit_s` counts from the trace's zero; `duration_s` is None if it never ran."""
+    """A job of a trace. `submit_s` counts from the trace's start; `duration_s` is None if it never ran."""
 
     name: str
     submit_s: Seconds
@@ -104,8 +104,8 @@ class TraceJob:
         }
 
 
-def shift_times_to_zero(jobs: list[TraceJob]) -> list[TraceJob]:
-    """`jobs`, with times that count from the second of the first submission."""
+def rebase_submit_times(jobs: list[TraceJob]) -> list[TraceJob]:
+    """Return the jobs with submit times shifted so that the first falls in second 0."""
     zero = int(min((job.submit_s for job in jobs), default=0))
     return [replace(job, submit_s=job.submit_s - zero) for job in jobs]
 

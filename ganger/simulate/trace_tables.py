@@ -40,7 +40,7 @@ class BadTrace(GangerError):
 
 
 class TraceRow:
-    """A line of a table. A field that is empty or missing is None."""
+    """A row of a trace table, with field parsers that return None for an empty or missing field."""
 
     def __init__(self, table: "TraceTable", line: int, fields: Mapping[str, str]) -> None:
         self._table, self.line, self.fields = table, line, fields
@@ -112,7 +112,7 @@ class TraceRow:
 
 
 def may_be_spreadsheet_date(number: Seconds) -> bool:
-    """Whether a spreadsheet has this number for a date from 2000 to 2049."""
+    """Whether the number could be a spreadsheet's serial day number for a date from 2000 to 2049."""
     return 36_526 <= number < 54_789
 
 
@@ -128,7 +128,7 @@ def _parse_number(text: str) -> Seconds | None:
 
 
 class TraceTable:
-    """A file that is read once. Its header is the first line with the most of the `wanted` columns.
+    """A trace's CSV or fixed-width file, read once. Its header is the line with most known columns.
 
     `names` are those of the header in lower case, with `_` between words; `written` preserves their spelling.
     If spaces separate the columns, a line of dashes below the header can give their widths.
@@ -204,7 +204,7 @@ class TraceTable:
         return line.split(self.separator)
 
     def _split_fixed_columns(self, number: int, line: str) -> list[str]:
-        """Split by widths in bytes, as C programs count, or else in characters."""
+        """Split a fixed-width line into cells, trying widths in bytes first, then in characters."""
         for text, encoding in ((line.encode().decode("latin-1"), "latin-1"), (line, "utf-8")):
             if not any(text[end : end + 1].strip(" \r\n") for _, end in self._spans):
                 return [

@@ -25,8 +25,8 @@ from ganger.simulate.trace_jobs import (
     NAMESPACE,
     QUEUE,
     TraceJob,
+    rebase_submit_times,
     resource_quantities,
-    shift_times_to_zero,
 )
 from ganger.simulate.trace_tables import (
     BadTrace,
@@ -42,8 +42,8 @@ __all__ = [
     "BadTrace",
     "Trace",
     "TraceJob",
-    "never_limiting_cpu_and_memory",
     "node_manifest",
+    "oversized_node_cpu_and_memory",
     "read_trace",
 ]
 
@@ -70,7 +70,7 @@ _TOTAL: Final = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?( .*)?", r
 
 @dataclass(frozen=True)
 class Trace:
-    """Nodes as manifests, and jobs in the order of their submission. `notes` list what was not used."""
+    """A trace's Node manifests, and its jobs by submit time. `notes` are warnings about the input."""
 
     name: str
     nodes: tuple[dict[str, Any], ...]
@@ -97,13 +97,13 @@ def read_trace(path: Path) -> Trace:
         )
     jobs.sort(key=lambda job: (job.submit_s, job.name))
     requests = {tuple(each.items()) for job in jobs for _, each in job.pod_counts_and_requests}
-    unlimited = never_limiting_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
+    unlimited = oversized_node_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
     return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
 
 
 def describe_trace_format(path: Path) -> str | None:
-    """Describe a file or a folder's jobs.csv by its header. None if it is no trace."""
+    """Return "a table of jobs" or "a log of sacct", by the file's header; None if it is neither."""
     try:
         of_jobs = path / "jobs.csv" if path.is_dir() else path
         if not of_jobs.is_file():  # a pipe can be read only once
@@ -120,8 +120,8 @@ def _has_jobs_csv_columns(table: TraceTable) -> bool:
     return len(set(_JOB_COLUMNS).intersection(table.names)) > 1
 
 
-def never_limiting_cpu_and_memory(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
-    """Return a node's cpu and memory, so large that Pods with these base-unit `requests` always fit."""
+def oversized_node_cpu_and_memory(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
+    """Return enough allocatable cpu and memory for 110 Pods with the largest requests (in base units)."""
     asked = list(requests)
     most = {name: max((each.get(name, 0) for each in asked), default=0) for name in (CPU, MEMORY)}
     return {name: to_quantity(name, amount * _PODS_PER_NODE) for name, amount in most.items() if amount}
@@ -168,7 +168,7 @@ def _parse_nodes(table: TraceTable, notes: list[str]) -> dict[str, tuple[dict[st
 
 
 def _is_totals_row(row: TraceRow, column: str) -> bool:
-    """Whether `column`, or the first column if that is empty, has a word such as "total"."""
+    """Whether a row is labelled like "total": in `column`, or in its first cell if `column` is empty."""
     return _TOTAL.fullmatch(row.fields[column] or next(iter(row.fields.values()))) is not None
 
 
@@ -209,13 +209,16 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
         )
     if not has_dates and jobs and all(may_be_spreadsheet_date(job.submit_s) for job in jobs):
         return _convert_spreadsheet_dates(table, jobs, notes, fractional)
-    return shift_times_to_zero(jobs) if has_dates else jobs
+    return rebase_submit_times(jobs) if has_dates else jobs
 
 
 def _convert_spreadsheet_dates(
     table: TraceTable, jobs: list[TraceJob], notes: list[str], fractional: TraceRow | None
 ) -> list[TraceJob]:
-    """Convert times that all look like a spreadsheet's dates. The duration in `fractional` is not whole."""
+    """Convert submit times from spreadsheet day numbers to seconds, unless they span over three years.
+
+    `fractional` is a row with a fractional duration. Raises BadTrace if durations look like days, too.
+    """
     first, last = min(job.submit_s for job in jobs), max(job.submit_s for job in jobs)
     looks = f"{table.path}: submit_s looks like the day numbers of a spreadsheet"
     if last - first > _MAX_SPAN_DAYS:
@@ -225,7 +228,7 @@ def _convert_spreadsheet_dates(
         raise fractional.field_error("duration_s", "looks like days, as submit_s does: multiply it by 86400")
     since = rfc3339(spreadsheet_date_to_seconds(first) * SECOND)[:10]
     notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
-    return shift_times_to_zero(
+    return rebase_submit_times(
         [replace(job, submit_s=spreadsheet_date_to_seconds(job.submit_s)) for job in jobs]
     )
 

@@ -23,9 +23,9 @@ _CLOSED: Final = (NOT_READY, CORDONED)
 
 
 class NodeUse(NamedTuple):
-    """A node's state and GPU use. `gpus` are allocatable, and its capacity has `failed` ones more.
+    """A node's state and GPU use. `gpus` is allocatable; `failed` is capacity minus allocatable.
 
-    `left` is what Pods have not requested of each resource, in base units.
+    `left` is the unrequested amount of each resource, in base units.
     """
 
     name: str
@@ -49,7 +49,7 @@ class NodeUse(NamedTuple):
 
 
 def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
-    """Return the GPU use of each node, by name. It reads every Pod, so call it without the lock."""
+    """Return each node's GPU use, sorted by name. Scans all Pods, so call it without the cluster's lock."""
     on_node = defaultdict[str, list[Pod]](list)
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:

@@ -17,7 +17,7 @@ class _Dumper(yaml.SafeDumper):
 
 
 def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
-    """Also quotes what only kubectl takes for a boolean or a number, such as `y` and `1e3`."""
+    """Emit a YAML string, quoted if kubectl would read it as a boolean or number, such as `y` or `1e3`."""
     style = '"' if UNSAFE.search(text) else "'" if needs_yaml_quotes(text) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 

@@ -27,7 +27,7 @@ from ganger.tables.status_words import (
     node_status,
     pod_group_name,
     pod_status,
-    policy_and_minimum,
+    policy_and_min_count_cells,
     resource_claim_state,
     storage_class_of,
     volume_phase,
@@ -40,7 +40,7 @@ Cell = Callable[[Shown, TableFacts], str]
 
 
 class Header(NamedTuple):
-    """The name of a column, which is printed in upper case; `wide`: only with `-o wide`."""
+    """A table column's name. `wide` columns are shown only with `-o wide`."""
 
     name: str
     wide: bool = False
@@ -111,9 +111,9 @@ def _make_resource_use_renderer(resource: str) -> Cell:
 
 
 def _node_columns(devices: Sequence[str]) -> Sequence[tuple[Header, Cell]]:
-    """The columns of Nodes in a cluster with these extended resources.
+    """Return the columns of the Node table, with one for each extended resource in `devices`.
 
-    A resource is named without its domain, unless there is another one of that name.
+    Headers omit a resource's domain (`gpu` for `nvidia.com/gpu`), unless that would be ambiguous.
     """
     short = [device.rpartition("/")[2] for device in devices]
     names = [name if short.count(name) == 1 else device for name, device in zip(short, devices, strict=True)]
@@ -136,8 +136,8 @@ _NAME = _column("Name", _make_field_cell_renderer("metadata", "name"))
 _AGE = _column("Age", lambda shown, facts: format_age(shown["metadata"].get("creationTimestamp"), facts.now))
 _PRIORITY = _column("Priority", _make_field_cell_renderer("spec", "priority"), wide=True)
 _POLICY = (
-    _column("Policy", lambda shown, _: policy_and_minimum(shown)[0]),
-    _column("Min", lambda shown, _: policy_and_minimum(shown)[1]),
+    _column("Policy", lambda shown, _: policy_and_min_count_cells(shown)[0]),
+    _column("Min", lambda shown, _: policy_and_min_count_cells(shown)[1]),
 )
 _QUEUED = (
     _column("Status", _make_group_status_renderer(lambda group: group.status)),

@@ -37,7 +37,7 @@ def node_status(shown: Shown) -> str:
     return ("Ready" if ready else "NotReady") + (",SchedulingDisabled" if cordoned else "")
 
 
-def policy_and_minimum(shown: Shown) -> tuple[str, str]:
+def policy_and_min_count_cells(shown: Shown) -> tuple[str, str]:
     """The scheduling policy of a group, and how many members or groups it needs."""
     policy = _spec(shown).get("schedulingPolicy") or {}
     if "gang" not in policy:
@@ -70,7 +70,7 @@ def involved_object(event: Shown) -> Mapping[str, Any]:
 
 
 def format_involved_object(event: Shown) -> str:
-    """The object of an Event: `pod/a`."""
+    """Return the object that an Event is about as `kind/name`, such as `pod/a`."""
     target = involved_object(event)
     return f"{target['kind'].lower()}/{target['name']}"
 

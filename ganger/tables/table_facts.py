@@ -16,8 +16,8 @@ if TYPE_CHECKING:  # a command that asks a server has no State
 class GroupRowValues(msgspec.Struct, frozen=True):
     """The values in a group's table row: its created and bound members, its status and its queue.
 
-    The members of a composite are the groups right below it. `ready` of them have their quorum, `bound` of
-    them have started.
+    For a CompositePodGroup, the members are its child groups: `ready` counts the children that have their
+    quorum, and `bound` the children that have started.
     """
 
     created: int
@@ -28,10 +28,10 @@ class GroupRowValues(msgspec.Struct, frozen=True):
 
 
 class TableFacts(msgspec.Struct, frozen=True):
-    """The computed values for a table at `now` (microseconds): group status by key, node use by name.
+    """The table values that are computed from cluster state: group status and node usage.
 
-    `used` is what the Pods on a node request, by resource in base units, with `pods`. `devices` are the
-    extended resources of the cluster, such as `nvidia.com/gpu`, sorted.
+    `now` is in microseconds. `used` has each node's summed Pod requests in base units, and its Pod count.
+    `devices` are the cluster's extended resources, such as `nvidia.com/gpu`, sorted.
     """
 
     now: int
@@ -45,7 +45,7 @@ def table_needs_cluster_state(kind: Kind) -> bool:
 
 
 def collect_computed_column_values(state: "State", kind: Kind, keys: Collection[str], now: int) -> TableFacts:
-    """Return node usage or group status for the rows with these `keys` that `state` has."""
+    """Return the node usage or group status that the table rows of the objects in `keys` need."""
     if kind is NODE:
         return TableFacts(
             now, used={key: state.nodes.used(key) for key in keys}, devices=_extended_resource_names(state)

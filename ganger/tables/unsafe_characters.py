@@ -11,7 +11,7 @@ UNSAFE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202
 
 
 def replace_unsafe_characters(text: str) -> str:
-    """`text` with a visible character for each unsafe one. Length, columns and styles stay."""
+    """Replace each control or bidi character by one visible symbol, so the text's length is unchanged."""
     return UNSAFE.sub(lambda found: _visible_symbol_for_control_char(ord(found[0])), text)
 
 
@@ -20,5 +20,5 @@ def _visible_symbol_for_control_char(code: int) -> str:
 
 
 def escape_unsafe_characters(text: str) -> str:
-    """JSON or YAML with escapes for its unsafe characters, all of which must stand in double quotes."""
+    """Escape control and bidi characters in JSON or YAML. They must be inside double-quoted strings."""
     return UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -63,11 +63,11 @@ def _parse_event_batch_sizes(text: str) -> tuple[int, ...]:
 def _run_checks_until_difference(options: argparse.Namespace) -> Difference | None:
     log, seeds = options.log, options.hash_seeds.split(",")
 
-    def check_in_processes() -> Difference | None:
+    def compare_across_processes() -> Difference | None:
         with Processes(seeds) as processes:
             return processes.difference(log)
 
-    def check_plugins() -> Difference | None:
+    def check_plugin_determinism() -> Difference | None:
         found = (
             find_plugin_nondeterminism(resolve_name(each), events_of(log), seeds) for each in options.plugin
         )
@@ -80,8 +80,8 @@ def _run_checks_until_difference(options: argparse.Namespace) -> Difference | No
         "snapshot": lambda: find_snapshot_decision_difference(log),
         "rules": lambda: None if log.read_start_with_events() else RuleCheck().check_events(events_of(log)),
         "policy": lambda: find_gpu_policy_violation(initial_state_of(log), events_of(log)),
-        "processes": check_in_processes,
-        "plugin": check_plugins,
+        "processes": compare_across_processes,
+        "plugin": check_plugin_determinism,
     }
     in_order = sorted(checks, key=lambda name: name != options.first)
     return next(filter(None, (checks[name]() for name in in_order)), None)

@@ -103,7 +103,7 @@ Action = Apply | Delete | ChangeField | ConfigureScheduler
 
 
 def perform(action: Action, target: Target) -> bool:
-    """Make `action`; False if it was refused."""
+    """Apply `action` to the target cluster; return False if the cluster rejects it."""
     try:
         action.on(target)
     except Refused:
@@ -113,7 +113,7 @@ def perform(action: Action, target: Target) -> bool:
 
 @dataclass(frozen=True)
 class Wait:
-    """Let time pass and the nodes act, and make at most `cycles` decisions."""
+    """A test step: advance the clock, run the simulated kubelets, and make at most `cycles` decisions."""
 
     milliseconds: int
     cycles: int

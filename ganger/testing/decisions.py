@@ -57,18 +57,18 @@ def _divergence_to_difference(divergence: Divergence) -> Difference:
 
 
 def find_snapshot_decision_difference(source: ReplaySource) -> Difference | None:
-    """Return the first decision that differs between the running State and a snapshot of it."""
+    """Return the first decision that differs between the running State and a copy restored from bytes."""
     state = initial_state_of(source)
     for event in events_of(source):
         if isinstance(event.payload, GroupAttempted) and (
-            found := _compare_decision_on_snapshot(state, event.at)
+            found := _diff_live_vs_restored_decision(state, event.at)
         ):
             return found
         fold(state, (event,))
-    return _compare_decision_on_snapshot(state, state.at)
+    return _diff_live_vs_restored_decision(state, state.at)
 
 
-def _compare_decision_on_snapshot(state: State, now: int) -> Difference | None:
+def _diff_live_vs_restored_decision(state: State, now: int) -> Difference | None:
     before = encode_state(state)
     first, second = decide(state, now), decide(decode_state(before), now)
     if encode_state(state) != before:
@@ -87,7 +87,7 @@ def _compare_decision_on_snapshot(state: State, now: int) -> Difference | None:
 
 
 def decision_to_plain_data(decision: Decision | None) -> dict[str, Any]:
-    """A decision as plain data, with its batch and everything that it depends on."""
+    """Convert a scheduling decision, with its events and dependencies, to JSON-like data for comparison."""
     if decision is None:
         return {"events": []}
     fields = msgspec.structs.asdict(decision)

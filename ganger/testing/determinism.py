@@ -22,7 +22,7 @@ __all__ = [
 
 
 def assert_folds_alike(source: Log, pieces: Sequence[int] = PIECE_SIZES) -> None:
-    """The log folds to the same bytes twice, in pieces of any size, from snapshots, and on forks.
+    """Assert that a log gives the same State when folded twice, in any batch size, via snapshots or forks.
 
     A State must not change while events are folded into its fork, nor the other way round.
     """
@@ -31,7 +31,7 @@ def assert_folds_alike(source: Log, pieces: Sequence[int] = PIECE_SIZES) -> None
 
 
 def assert_decides_alike(source: Log) -> None:
-    """Each decision of the log is the same as recorded, on the running State and on a snapshot.
+    """Assert that each logged decision is reproduced, on the running State and on a restored snapshot.
 
     Deciding must not change the State.
     """
@@ -40,13 +40,13 @@ def assert_decides_alike(source: Log) -> None:
 
 
 def assert_replays(source: Log) -> None:
-    """The hash chain is correct, and each attempt is the same when it is repeated."""
+    """Assert that the log's hash chain is intact, and that each scheduling attempt replays identically."""
     log = as_replay_source(source)
     assert_no_difference(find_replay_difference(log), log)
 
 
 def assert_deterministic(source: Log, processes: Processes | None = None) -> None:
-    """All assertions above; also in other processes, if given."""
+    """Run `assert_folds_alike` and `assert_decides_alike`; also compare across `processes`, if given."""
     assert_folds_alike(source)
     assert_decides_alike(source)
     if processes is not None:

@@ -28,7 +28,7 @@ class Unequal(NamedTuple):
 
 
 class BrokenRule(Exception):
-    """A log breaks a rule: `field` has the value `found`, and the rule allows only `allowed`."""
+    """The error for a log that violates a scheduling rule, with the field's actual and allowed values."""
 
     def __init__(self, what: str, field: str, found: object, allowed: object) -> None:
         super().__init__(what)
@@ -36,10 +36,10 @@ class BrokenRule(Exception):
 
 
 class Difference(NamedTuple):
-    """A check's finding at `position` of a log. `sides` name where each of the two values is from.
+    """A mismatch between two values that a check found at a log position. `sides` labels the values.
 
-    `python -m ganger.testing` shows it again by `check` with `options`, unless it has a `command` of its own,
-    in which `{log}` stands for the file.
+    To reproduce it, run `command` (`{log}` stands for the log file), or, if that is empty, `python -m
+    ganger.testing` with `check` and `options`.
     """
 
     what: str
@@ -66,7 +66,7 @@ def _truncated_repr(value: object) -> str:
 
 
 def first_unequal_state_field(first: State, second: State) -> Unequal:
-    """The first field in which two States differ whose snapshots or records are not equal."""
+    """Return the first differing field of two States that are known to differ."""
     if encode_state(first) == encode_state(second):
         found = first_unequal_field(
             *(
@@ -83,7 +83,7 @@ def first_unequal_state_field(first: State, second: State) -> Unequal:
 
 
 def records_a_snapshot_must_restore(state: State) -> dict[str, dict[str, Any]]:
-    """Return the records of `state`, to compare: a snapshot's bytes hide what the encoder omits."""
+    """Return the State's records for direct comparison, which catches fields that snapshots omit."""
     return {
         "pods": state.pods,
         "groups": state.groups,
@@ -101,7 +101,7 @@ def records_a_snapshot_must_restore(state: State) -> dict[str, dict[str, Any]]:
 
 
 def first_unequal_field(first: object, second: object) -> Unequal | None:
-    """Return the first field that differs, or None. Key order counts: it can decide what is chosen."""
+    """Return the first field that differs, or None. Dict order counts, since it can affect scheduling."""
     return next(_unequal_fields(first, second, ""), None)
 
 
@@ -153,7 +153,7 @@ def deep_copy_as_plain_data(state: State) -> object:
 
 
 def _mutable_fields(value: Any) -> Mapping[Any, Any] | None:
-    """None for a value that cannot change. Forks share NodeColumns, in which only caches change."""
+    """Return the fields of a mutable value; None if it is immutable, or a NodeColumns, which forks share."""
     if isinstance(value, dict):
         return value
     if isinstance(value, msgspec.Struct):

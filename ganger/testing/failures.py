@@ -27,7 +27,7 @@ _MAX_STEPS: Final = 30
 
 
 class DifferenceFound(AssertionError):
-    """A check has found `difference`. The `command` shows it again, on the file `log`."""
+    """The failure of a check, with the mismatch, the saved log file, and a command to reproduce it."""
 
     def __init__(self, message: str, difference: Difference, log: Path, command: str) -> None:
         super().__init__(message)
@@ -37,15 +37,16 @@ class DifferenceFound(AssertionError):
 def assert_no_difference(
     difference: Difference | None, source: ReplaySource, plugins: Sequence[OwnPlugin] = ()
 ) -> None:
-    """Raise DifferenceFound for a `difference` in `source`. The command also checks the `plugins`.
+    """Unless `difference` is None, save the log and raise DifferenceFound with a command to reproduce it.
 
-    All checks fail in this one place. So Hypothesis takes a fault that shows in several ways for one fault.
+    The command loads `plugins`. All checks raise here, so that Hypothesis counts one bug with several
+    symptoms as one failure.
     """
     __tracebackhide__ = True
     if difference is None:
         return
     log, own = save_log_to_file(source), list(dict.fromkeys((*plugins, *unpackaged_plugins_in_log(source))))
-    command = _reproduce_command(difference, log, own)
+    command = _build_repro_command(difference, log, own)
     lines = [
         *difference.lines(),
         *steps(source, difference.position),
@@ -57,7 +58,7 @@ def assert_no_difference(
 
 
 def steps(source: ReplaySource, position: int) -> Iterator[str]:
-    """The last events up to `position`, each with its position, and its time since the first event."""
+    """Yield a heading and one line for each of the last 30 events up to `position`, for failure messages."""
     events = [each for each in events_of(source) if each.position <= position]
     if not events:
         return
@@ -79,7 +80,7 @@ def _describe_event(event: Event) -> str:
 
 
 def save_log_to_file(source: ReplaySource) -> Path:
-    """A file with the log. It is named by its hash, since a test can fail with many logs."""
+    """Write the log to a file named by its hash, unless it is a file already; return the path."""
     if isinstance(source, ArchivedLog):
         return source.path
     beginning = source.log.read_start_with_events() if isinstance(source, StoredLog) else None
@@ -101,7 +102,7 @@ def _temporary_folder() -> str:
     return mkdtemp(prefix="ganger-failed-")
 
 
-def _reproduce_command(difference: Difference, log: Path, plugins: Sequence[OwnPlugin]) -> str:
+def _build_repro_command(difference: Difference, log: Path, plugins: Sequence[OwnPlugin]) -> str:
     if difference.command and not (plugins and REPLAY in difference.command):  # `ganger` lacks these plugins
         return difference.command.replace("{log}", shlex.quote(str(log)))
     folders = os.pathsep.join(dict.fromkeys(each.folder for each in plugins if each.folder))

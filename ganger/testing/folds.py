@@ -26,7 +26,7 @@ _MAX_FORKS: Final = 200
 
 
 class _FoldVariant(NamedTuple):
-    """Folds `size` events at once, and goes on with what `then` makes of the State."""
+    """One way to fold a log: `size` events at a time, passing the State through `then` after each batch."""
 
     name: str
     size: int
@@ -42,7 +42,10 @@ _ONE_BY_ONE: Final = _FoldVariant("folded once", 1)
 
 
 def find_fold_nondeterminism(source: ReplaySource, pieces: Sequence[int] = PIECE_SIZES) -> Difference | None:
-    """Compare ways to fold a log after each piece, since a later event can hide a difference again."""
+    """Fold a log in batches, via snapshots and via forks; return the first mismatch of the States.
+
+    States are compared after each batch, since a later event can hide a mismatch.
+    """
     events, reference = events_of(source), initial_state_of(source)
     ways = [
         _FoldVariant("folded again", 1),
@@ -62,7 +65,7 @@ def find_fold_nondeterminism(source: ReplaySource, pieces: Sequence[int] = PIECE
                         reference,
                         states[index],
                     )
-                    return _unequal_states_difference(way, *pair, pieces)
+                    return _build_fold_mismatch_report(way, *pair, pieces)
     return None
 
 
@@ -77,7 +80,10 @@ def _snapshot_round_trip(state: State) -> State:
 def _earliest_differing_states(
     source: ReplaySource, way: _FoldVariant, events: Sequence[Event], equal: int
 ) -> tuple[State, State] | None:
-    """Both States at the first position after `equal` events that differs; None if that is the last."""
+    """Bisect for the first event after which two ways of folding differ, and return both States.
+
+    The first `equal` events are known to agree. Returns None if only the last event differs.
+    """
 
     def fold_both_ways(count: int) -> tuple[State, State]:
         reference, other = (
@@ -94,7 +100,7 @@ def _earliest_differing_states(
     return pair if count < len(events) and states_differ(pair := fold_both_ways(count)) else None
 
 
-def _unequal_states_difference(
+def _build_fold_mismatch_report(
     way: _FoldVariant, reference: State, other: State, pieces: Sequence[int]
 ) -> Difference:
     return Difference(
@@ -107,7 +113,7 @@ def _unequal_states_difference(
 
 
 def find_field_shared_with_fork(source: ReplaySource) -> Difference | None:
-    """Finds a field that `State.fork` shares: it changes in one State when the other State gets an event."""
+    """Find a field that `State.fork` fails to copy, so that an event in one State changes the other."""
     events = events_of(source)
     size = max(len(events) // _MAX_FORKS, 1)
     state = initial_state_of(source)

@@ -23,7 +23,7 @@ Log: TypeAlias = ReplaySource | str | os.PathLike[str]
 
 
 class Lines:
-    """A log with the given lines. Its hash chain is computed, so it is always correct."""
+    """An in-memory event log built from encoded lines, with a freshly computed hash chain."""
 
     def __init__(self, lines: Sequence[bytes], beginning: LogStart | None = None) -> None:
         self._beginning = beginning
@@ -60,7 +60,7 @@ def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
 
 
 def initial_state_of(source: ReplaySource) -> State:
-    """A new State from before the first event."""
+    """Return a new State as it was before the log's first event."""
     beginning = source.beginning()
     return State() if beginning is None else decode_state(beginning.state.state)
 
@@ -71,7 +71,7 @@ def lines_of(cluster: MemoryCluster) -> list[bytes]:
 
 
 def log_from_events(events: Sequence[ev.Event]) -> Lines:
-    """A log of `events`, which do not know their batches. An attempt and its decision become one batch."""
+    """Build a log from events, putting each scheduling attempt and its resulting events in one batch."""
     firsts, attempt = set(), None
     for event in events:
         is_decided = type(event.payload).__name__ in DECISION_TYPES or isinstance(

@@ -24,7 +24,7 @@ from ganger.testing.own_plugins import OwnPlugin, install_plugins
 
 
 class Task(msgspec.Struct, frozen=True):
-    """Fold `lines` in pieces of `size`; one by one if the task `is_traced`."""
+    """A log for a subprocess to fold, `size` events at a time. `is_traced` hashes the State per event."""
 
     lines: list[bytes]
     beginning: LogStart | None
@@ -34,7 +34,7 @@ class Task(msgspec.Struct, frozen=True):
 
 
 class TaskResult(msgspec.Struct, frozen=True):
-    """The snapshot of the last State, the next decisions, and the first difference of a replay, if any.
+    """A subprocess's result for a log: the final State, the next decisions, and any replay mismatch.
 
     For a traced Task, `trace` has a hash of the State after each event. With an `error`, all else is empty.
     """

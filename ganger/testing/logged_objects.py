@@ -33,7 +33,7 @@ _PORT: Final = "host port "
 
 @dataclass
 class LoggedPod:
-    """A Pod that has not ended. `group` is a subject, and `arrival` the position of its creation."""
+    """A Pod that has not ended. `group` is `PodGroup/ns/name`; `arrival` is its first log position."""
 
     key: str
     group: str | None
@@ -75,10 +75,10 @@ class LoggedPod:
 
 @dataclass
 class LoggedEntity:
-    """A single Pod, or the root of a tree, with its pending Pods, oldest first.
+    """An entry of the scheduling queue: a single Pod or a root group, with its pending Pods, oldest first.
 
-    `queued_us` is None if the policy `gpu` has set it, by rules of its own. `backoff_us` has the earliest and
-    the latest end of its backoff, and is None unless its last attempt failed.
+    `queued_us` is its queue timestamp; None under the policy `gpu`, which has its own order. `backoff_us` has
+    the earliest and latest end of its backoff; None unless its last attempt failed.
     """
 
     uid: str
@@ -91,7 +91,10 @@ class LoggedEntity:
 
 
 class LoggedObjects:
-    """The cluster after `events`. Groups and entities are stored by subject, Pods and nodes by key."""
+    """A simple model of a cluster and its queue, rebuilt from log events to cross-check the scheduler.
+
+    Groups and entities are stored by `Kind/namespace/name`, Pods and nodes by key.
+    """
 
     def __init__(self, events: Iterable[ev.Event] = ()) -> None:
         self.config = ev.SchedulerConfigured()
@@ -214,7 +217,7 @@ class LoggedObjects:
         return f"CompositePodGroup/{group.split('/')[1]}/{name}" if name else None
 
     def root_entity_of(self, pod: LoggedPod) -> str | None:
-        """Return the subject under which `pod` is queued; None if its tree has no root."""
+        """Return `Kind/namespace/name` of the Pod's root group, or of a lone Pod; None without a root."""
         return (
             f"Pod/{pod.key}"
             if pod.group is None
@@ -229,7 +232,7 @@ class LoggedObjects:
         return int(gang.get("minCount", gang.get("minGroupCount", 1)))
 
     def count_members(self, group: str, *, on_nodes: bool) -> int:
-        """Count the Pods of a PodGroup, or those children of a composite that have their own minimum."""
+        """Count a PodGroup's Pods, or a CompositePodGroup's children that reach their own minimum."""
         if group.startswith("PodGroup/"):
             pods = (pod for pod in self.pods.values() if pod.group == group)
             return sum(pod.node is not None or (not on_nodes and self.is_pending(pod)) for pod in pods)
@@ -239,7 +242,7 @@ class LoggedObjects:
         )
 
     def gate_reason(self, name: str) -> str | None:
-        """Return why the entity `name` may not be tried; None if it may."""
+        """Return why a queued Pod or group may not be scheduled yet; None if nothing blocks it."""
         if (entity := self.entities.get(name)) is None:
             return "it has no pending Pod, or its tree has no root"
         for pod in entity.pods:
@@ -254,7 +257,7 @@ class LoggedObjects:
         return None
 
     def is_due_for_attempt(self, name: str, now: int) -> bool:
-        """Return True if the entity is certainly in the active lane: it is new, or its retry is overdue."""
+        """Whether a queued Pod or group is certainly due for scheduling: new, or overdue for a retry."""
         entity = self.entities[name]
         if self.gate_reason(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
             return False
@@ -283,7 +286,7 @@ class LoggedObjects:
     def request_and_free_by_resource(
         self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
     ) -> Iterator[tuple[str, Fraction, Fraction]]:
-        """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
+        """Yield (resource, the Pod's request, the amount free on the node) for each checked resource."""
         off = self.config.profile_of(pod.scheduler).disabled_filters
         allocatable = _to_milli_units(self.nodes[node].get("status", {}).get("allocatable", {}))
         used = sum((each.requests for each in others), Counter[str]())
@@ -295,10 +298,10 @@ class LoggedObjects:
                 yield name, Fraction(request, 1000), Fraction(free, 1000)
 
     def certainly_fits(self, name: str, *, by_preemption: bool = False) -> bool:
-        """Return True if an attempt must bind Pods of the entity, which is not gated, whatever the scores.
+        """Whether an ungated Pod or group is sure to get Pods bound by an attempt, whatever the scores.
 
-        That is certain only for equal Pods, and if no plugin, reservation or unread field can refuse a node.
-        `by_preemption`, the single Pods of a lower priority count as evicted.
+        False if its Pods differ, or if a plugin, reservation or unmodelled field could reject a node. With
+        `by_preemption`, lower-priority Pods without a group count as evicted.
         """
         pods = [pod for pod in self.entities[name].pods if not pod.is_deleting]
         first, groups = (

@@ -67,7 +67,7 @@ _Method = TypeVar("_Method", bound=Callable[..., None])
 
 
 def _defer_first_error(method: _Method) -> _Method:
-    """Save the first error of a run of Hypothesis for its end, and skip the steps after that error."""
+    """Decorate a step so that a Hypothesis run's first error is raised at teardown, skipping later steps."""
 
     @wraps(method)
     def deferring_wrapper(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
@@ -83,12 +83,14 @@ def _defer_first_error(method: _Method) -> _Method:
 
 
 class ClusterMachine(RuleBasedStateMachine):
-    """One cluster of `store`, in its own stream and in virtual time.
+    """A Hypothesis state machine that changes and schedules one cluster in `store`, in virtual time.
 
-    Run it with `hypothesis.stateful.run_state_machine_as_test(lambda: ClusterMachine(store))`. A subclass can
-    set the changes in `asked`, the PriorityClasses in `classes`, and a `configuration` that no change
-    replaces. It can see all events by overriding `open`, and add rules and invariants. If `processes` are
-    given, they check each log, too. With changes of its own, a subclass gets none of the `situations.py`.
+    Run it with `hypothesis.stateful.run_state_machine_as_test(lambda: ClusterMachine(store))`. If `processes`
+    are given, they check each log, too.
+
+    A subclass can set `asked` (the strategy for changes), `classes` (the PriorityClasses) and a fixed
+    scheduler `configuration`. It can add rules and invariants, and see all events by overriding `open`.
+    Setting `asked` turns off the scripted scenarios of `situations.py`.
     """
 
     asked: ClassVar[st.SearchStrategy[Action]] = MACHINE_ACTIONS
@@ -144,17 +146,17 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @initialize(contest=contests().map(Apply).map(with_short_repr), data=st.data())
     def begin(self, contest: Action, data: st.DataObject) -> None:
-        """Begin with decisions in which the scores matter, and with each situation."""
+        """Start a run: schedule Pods whose nodes depend on scoring, then play each scripted scenario."""
         variants = st.fixed_dictionaries(dict.fromkeys(SITUATIONS, _VARIANTS))
         situations = data.draw(variants, label="situations") if self.asked is MACHINE_ACTIONS else {}
         changes = data.draw(st.lists(MACHINE_CHANGES, min_size=1, max_size=3), label="changes")
-        self._schedule_initial_scoring_case(contest)
+        self._schedule_pods_to_test_scoring(contest)
         for situation, variant in situations.items():
             self._run_scripted_situation(situation, variant)
         self.act(changes)
 
     @_defer_first_error
-    def _schedule_initial_scoring_case(self, contest: Action) -> None:
+    def _schedule_pods_to_test_scoring(self, contest: Action) -> None:
         self.cluster.apply(self.classes)
         contest.on(self)
         self.work_until(0)
@@ -162,7 +164,7 @@ class ClusterMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.asked is MACHINE_ACTIONS)
     @rule(situation=st.sampled_from(list(SITUATIONS)), variant=_VARIANTS)
     def play_a_situation(self, situation: str, variant: int) -> None:
-        """Play a situation among the objects, and under the configuration, that the run has made so far."""
+        """Play one scripted scenario of `situations.py` in the cluster's current state."""
         self._run_scripted_situation(situation, variant)
 
     @_defer_first_error
@@ -210,9 +212,10 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(action=st.none() | MACHINE_CHANGES)
     @_defer_first_error
     def commit_after_newer_events(self, action: Action | None, *, is_harmless: bool = False) -> None:
-        """Decide, let another process act, and then commit. Without `action`, it commits the same decision.
+        """Make a decision, let another process perform `action`, and then try to commit the decision.
 
-        The rules judge what the commit check lets pass. It must not refuse for an action that `is_harmless`.
+        Without `action`, the other process commits the same decision first. If `is_harmless` is set, the
+        commit must succeed. Commits that succeed are checked against the scheduling rules.
         """
         decision = decide(self.state, self.clock.now())
         if action is not None:
@@ -240,8 +243,7 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(number=st.integers(1, 3), action=MACHINE_CHANGES)
     @_defer_first_error
     def another_process_acts_in_a_run(self, number: int, action: Action) -> None:
-        """Another process writes during decision `number` of a run. Then nothing of the run may be in the
-        log."""
+        """Let another process write during a batch of decisions, and assert that the batch is dropped."""
 
         def decisions_with_interruption() -> Iterator[Decision]:
             for index in count(1):
@@ -283,7 +285,7 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(seconds=st.sampled_from([0, 3, 60]))
     @_defer_first_error
     def work_until(self, seconds: int) -> None:
-        """Raises Livelock, as `settle` does, if the worker writes without end."""
+        """Run the worker for `seconds` of virtual time. Raises Livelock if it never stops writing."""
         batches = count_steps_until_livelock(self.state)
 
         def count_batch(*_: object) -> None:
@@ -299,7 +301,7 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule()
     @_defer_first_error
     def settle(self) -> None:
-        """Afterwards nothing would happen by time alone."""
+        """Run the worker and advance the clock until no timed work is left."""
         self.worker.settle(self.clock)
         self._assert_no_attempt_is_overdue()
 
@@ -374,14 +376,14 @@ class ClusterMachine(RuleBasedStateMachine):
             )
 
     def check_invariants(self, *arguments: Any, **options: Any) -> None:
-        """Begin to defer errors: only Hypothesis calls this, and it ends each run with `teardown`."""
+        """Check the invariants, and from now on defer errors to `teardown`. Only Hypothesis calls this."""
         if not self._keeps_errors:
             self._keeps_errors = True
             vars(self)["teardown"] = partial(self._teardown_with_deferred_error, self.teardown)
         _defer_first_error(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
 
     def _teardown_with_deferred_error(self, teardown: Callable[[], None]) -> None:
-        """Call `teardown` as if the step with the first error had raised it just now."""
+        """Re-raise the run's deferred first error, if any, and call `teardown` while it propagates."""
         error, self._first_error, self._keeps_errors = self._first_error, None, False
         try:
             if error is not None and isinstance(sys.exception(), Exception | None):
@@ -390,7 +392,7 @@ class ClusterMachine(RuleBasedStateMachine):
             teardown()
 
     def teardown(self) -> None:
-        """After a step that has failed, nothing more is checked: a second error would hide the first."""
+        """Run the final checks, unless a step has failed: a second error would hide the first."""
         if (error := sys.exception()) is not self._handled:
             if isinstance(error, Exception) and not isinstance(error, DifferenceFound | HypothesisException):
                 told = (
@@ -419,7 +421,7 @@ class ClusterMachine(RuleBasedStateMachine):
             )
 
     def _assert_equal_states(self, what: str, other: State, side: str) -> None:
-        """Fail if the States differ. If the fold itself varies, report the position where that begins."""
+        """Fail if `other` differs from the running State; report nondeterministic folding first."""
         if encode_state(other) != encode_state(self.state):
             late = Difference(
                 what, self.state.position, first_unequal_state_field(self.state, other), ("running", side)

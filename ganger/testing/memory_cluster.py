@@ -26,7 +26,7 @@ from ganger.worker.object_views import as_admission_object, record_of
 
 
 class MemoryCluster(MemoryLog):
-    """A log in memory that accepts requests like a cluster. Uids count from 1."""
+    """An in-memory test cluster with admission, kubelet, controllers and scheduler. Uids count from 1."""
 
     def __init__(self, *manifests: Manifest) -> None:
         self._uids = count(1)
@@ -139,11 +139,11 @@ def decide_ignoring_queue_state(state: State, entity: str, now: int) -> Decision
 
 
 def entities_with_missed_retry(state: State, now: int) -> list[str]:
-    """The entities that wait for a change although an attempt would bind, nominate or evict a Pod.
+    """Return the queued Pods and groups that are not retried, though an attempt would make progress.
 
-    There must never be any. For a single Pod, evictions only count on its nominated node. Elsewhere they
-    would complete the eviction of a unit, for which kube-scheduler does not retry the Pod.
-    Under the policy `gpu` no change wakes an entity, so one is missed if the cycle finds nothing to decide.
+    Any result is a scheduler bug. Progress is a binding, a nomination or an eviction. For a single Pod, only
+    evictions on its nominated node count, since kube-scheduler does not retry it for the others. Under the
+    policy `gpu`, the result is empty while any decision is due.
     """
     if state.policy is not None and decide(state, now) is not None:
         return []
@@ -154,13 +154,13 @@ def entities_with_missed_retry(state: State, now: int) -> list[str]:
         and entity.verdict is not LastOutcome.UNTRIED
         and not state.queue.is_woken(entity)
         and any(
-            _shows_missed_retry(state, entity, made)
+            _event_proves_missed_retry(state, entity, made)
             for made in decide_ignoring_queue_state(state, entity.name, now).payloads[1:]
         )
     ]
 
 
-def _shows_missed_retry(state: State, entity: Entity, made: ev.Payload) -> bool:
+def _event_proves_missed_retry(state: State, entity: Entity, made: ev.Payload) -> bool:
     if not entity.is_pod or not isinstance(made, ev.PodEvicted):
         return True
     return made.node == state.pods[entity.key].nominated

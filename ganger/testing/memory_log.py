@@ -44,7 +44,7 @@ class MemoryLog:
         self.add(*manifests)
 
     def add(self, *manifests: Manifest) -> "MemoryLog":
-        """Append an event for each of `manifests` that it was added."""
+        """Append an `Added` event, such as PodAdded, for each manifest."""
         return self.append(*map(event_for_manifest, manifests))
 
     def append(self, *payloads: ev.Payload) -> "MemoryLog":

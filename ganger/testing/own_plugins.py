@@ -38,7 +38,7 @@ class OwnPlugin(NamedTuple):
 
 
 def unpackaged_plugins_in_log(source: ReplaySource) -> list[OwnPlugin]:
-    """The plugins that the log enables, and that no installed package has."""
+    """Return the scheduler plugins that the log enables and that come from a test, not from a package."""
     configurations = (initial_state_of(source).config, *(event.payload for event in events_of(source)))
     enabled = (each.added_plugins for each in configurations if isinstance(each, SchedulerConfigured))
     names = sorted(set[str]().union(*enabled))

@@ -37,10 +37,10 @@ PluginAnswer: TypeAlias = dict[str, Any]
 def assert_same_answers(
     plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seeds: Sequence[str] = ("0", "1")
 ) -> None:
-    """`plugin` gives the same results on `nodes` for each of `pods`: asked again, in reverse order, and in
-    processes with `seeds` as PYTHONHASHSEED.
+    """Assert that a scheduler plugin's results for `pods` on `nodes` are deterministic.
 
-    These processes import the class, so it must be at the top of a module.
+    It is rerun, run in reverse order, and run in subprocesses with `seeds` as PYTHONHASHSEED. They import the
+    class, so it must be at the top level of a module.
     """
     placed = (pod | {"metadata": {"namespace": "default"} | pod["metadata"]} for pod in pods)
     events = [
@@ -55,13 +55,13 @@ def assert_same_answers(
 def find_plugin_nondeterminism(
     plugin: Plugin, events: Sequence[ev.Event], seeds: Sequence[str]
 ) -> Difference | None:
-    """The first Pod that `events` add for which `plugin` gives two answers about the Nodes that they add."""
+    """Rerun a plugin on the log's Pods and Nodes; return the first Pod's mismatch of results, or None."""
     nodes = list(
         {key_of(each): each for each in _added_manifests_by_position(events, ev.NodeAdded).values()}.values()
     )
     pods = _added_manifests_by_position(events, ev.PodAdded)
     first = plugin_results_per_pod(plugin, nodes, list(pods.values()))
-    for side, others in _rerun_plugin_in_other_ways(plugin, nodes, list(pods.values()), first, seeds):
+    for side, others in _labelled_results_of_reruns(plugin, nodes, list(pods.values()), first, seeds):
         for (position, pod), one, other in zip(pods.items(), first, others, strict=True):
             if unequal := first_unequal_field(one, other):
                 what = f"Plugin {plugin.name} gives two answers for Pod {key_of(pod)}."
@@ -75,7 +75,7 @@ def _added_manifests_by_position(events: Sequence[ev.Event], kind: type[ev.Paylo
     return {position: manifest for position, manifest in found if manifest}
 
 
-def _rerun_plugin_in_other_ways(
+def _labelled_results_of_reruns(
     plugin: Plugin,
     nodes: Sequence[Manifest],
     pods: Sequence[Manifest],
@@ -147,7 +147,7 @@ def _plugin_results_in_subprocess(
 
 
 def main() -> None:
-    """Answer the task on standard input, for `assert_same_answers`."""
+    """Run a plugin on the nodes and Pods from standard input, and print its results as JSON."""
     name, nodes, pods = json.load(sys.stdin)
     with redirect_stdout(sys.stderr):  # a plugin may print
         found = plugin_results_per_pod(resolve_name(name), nodes, pods)

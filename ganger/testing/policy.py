@@ -28,13 +28,17 @@ from ganger.testing.lines import log_from_events
 
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
-    """No Pod takes room that is reserved against it, none is evicted without a rule, and no hold is idle."""
+    """Assert that a log obeys the rules of the policy `gpu`.
+
+    No Pod takes capacity that is reserved for another, each eviction is allowed, and each reservation is
+    needed.
+    """
     if (difference := find_gpu_policy_violation(State(), events)) is not None:
         assert_no_difference(difference, log_from_events(events))
 
 
 def find_gpu_policy_violation(state: State, events: Sequence[ev.Event]) -> Difference | None:
-    """Return the first of `events` that breaks a rule of the policy. They are folded into `state`."""
+    """Fold `events` into `state`, and return the first violation of the policy `gpu`, or None."""
     priority, against = 0, list[Reservation]()
     for event in events:
         try:
@@ -56,7 +60,7 @@ def find_gpu_policy_violation(state: State, events: Sequence[ev.Event]) -> Diffe
 
 
 def _reservations_to_respect(state: State, attempt: ev.GroupAttempted, priority: int) -> list[Reservation]:
-    """The reservations that `attempt` must leave alone. Each reservation must be of use."""
+    """Return the reservations whose capacity `attempt` may not use. Raises BrokenRule for a needless one."""
     current = active_reservations(state, attempt.at) if attempt.snapshot == state.position else ()
     is_outdated = next_hold_decision(state, attempt.at, partial(decide_for, state, now=attempt.at))
     for each in () if is_outdated else current:
@@ -73,7 +77,11 @@ def _reservations_to_respect(state: State, attempt: ev.GroupAttempted, priority:
 
 
 def _may_use_held_nodes(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
-    """A gang that is ahead may use held nodes, as may a job that ends in time, or that a Pod there owns."""
+    """Whether the attempted job may run on nodes that are reserved for a long-waiting gang.
+
+    It may if it is ahead of that gang in the queue, if it ends before the reservation does, or if Pods on the
+    reserved nodes own its Pods.
+    """
     entity, holder = state.queue.entities[attempt.entity], state.queue.entities[hold.entity]
     is_older = (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival)
     has_its_turn = holder.namespace != entity.namespace and bool(state.gpu.turns)
@@ -122,9 +130,10 @@ def _check_eviction_allowed(state: State, evicted: ev.PodEvicted, priority: int)
 
 
 def _check_reservation_is_useful(state: State, reservation: Reservation, now: int) -> None:
-    """Raise BrokenRule unless the capacity is for a gang or a job that goes on, or a short service.
+    """Raise BrokenRule if capacity is reserved for a workload that cannot use it.
 
-    A gang for which nodes are held must start once the others have ended.
+    A service must lack replicas, a job that lost Pods must still run, and a waiting gang must fit once the
+    other Pods end.
     """
     kind, _, key = reservation.entity.partition("/")
     if reservation.entity in state.gpu.lost_replicas:

@@ -31,10 +31,10 @@ _CLOCKS_APART_S: Final = 90_061
 
 
 class Processes:
-    """Processes with different hash seeds, each of which folds and schedules the same log.
+    """Subprocesses with different hash seeds that fold and schedule the same log, to test determinism.
 
-    Use it as a context. Starting them takes about a second, so share them in a test module. They import the
-    plugins that were given to `install`.
+    Use it as a context manager. Starting takes about a second, so share it in a test module. The subprocesses
+    import the plugins that were given to `install`.
     """
 
     def __init__(self, seeds: Iterable[str] = HASH_SEEDS) -> None:
@@ -64,7 +64,7 @@ class Processes:
         self._running.clear()
 
     def assert_agree(self, source: Log) -> None:
-        """All processes compute the same State and the same decisions."""
+        """Assert that all processes compute the same State and decisions from the log."""
         log = as_replay_source(source)
         assert_no_difference(self.difference(log), log)
 
@@ -106,7 +106,7 @@ class Processes:
     def _earliest_differing_results(
         self, task: Task, at_end: Sequence[TaskResult], index: int
     ) -> tuple[TaskResult, TaskResult]:
-        """The answers of the first process and of the one at `index`, where their States begin to differ."""
+        """Return the results of process 0 and process `index` at the first event where they diverge."""
         traced = self._run_in_all_processes(replace(task, is_traced=True))
         pairs = enumerate(zip(traced[0].trace, traced[index].trace, strict=True), 1)
         if count := next((count for count, (one, other) in pairs if one != other), None):
@@ -116,7 +116,7 @@ class Processes:
         return at_end[0], at_end[index]
 
     def _run_in_all_processes(self, task: Task) -> list[TaskResult]:
-        """Run `task` in each process, which folds the log in pieces of a size of its own."""
+        """Run `task` in each subprocess, each with a different batch size, and return their results."""
         if not self._running:
             raise GangerError("the processes do not run: use them in `with Processes() as processes:`")
         for number, process in enumerate(self._running):

@@ -50,7 +50,7 @@ def profiles() -> st.SearchStrategy[Profile]:
 
 
 def gpu_policies() -> st.SearchStrategy[GpuPolicy]:
-    """Settings with which each rule comes into play within a minute, or is off."""
+    """Return a strategy for settings of the policy `gpu`, with each timeout off or under a minute."""
     lengths = st.sampled_from([0, 2 * SECOND, 30 * SECOND, None])
     return st.builds(
         GpuPolicy,
@@ -65,8 +65,10 @@ def gpu_policies() -> st.SearchStrategy[GpuPolicy]:
 
 
 def configurations() -> st.SearchStrategy[Manifest]:
-    """KubeSchedulerConfigurations for `default-scheduler` with which a cluster settles: refused groups are
-    not retried by time alone."""
+    """Return a strategy for KubeSchedulerConfigurations of `default-scheduler`.
+
+    None of them retries unschedulable groups periodically, so a test cluster comes to rest.
+    """
     seconds = st.integers(1, 20)
     made = st.builds(
         SchedulerConfigured,

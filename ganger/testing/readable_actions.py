@@ -19,7 +19,7 @@ class _ReadableConfiguration(ConfigureScheduler):
 
 
 def with_short_repr(action: Action) -> Action:
-    """Return the same action, printed in one line. The saved log of a failure has the rest."""
+    """Return an equivalent action that Hypothesis prints in one line, without whole manifests."""
     if type(action) is Apply:
         return _ReadableApply(action.manifests)
     return _ReadableConfiguration(action.document) if type(action) is ConfigureScheduler else action
@@ -30,7 +30,7 @@ def _summarize_manifest(manifest: Manifest) -> str:
 
 
 def format_main_fields(manifest: Manifest) -> str:
-    """Return a suffix such as ` (cpu 2, priorityClassName high)`; empty if there are no such fields."""
+    """Summarize a manifest as a suffix such as ` (cpu 2, priorityClassName high)`; may be empty."""
     facts = ", ".join(_main_field_texts(manifest))
     return f" ({facts})" if facts else ""
 

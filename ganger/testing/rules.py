@@ -19,7 +19,7 @@ _BINDINGS: Final = (ev.PodBound, ev.PodAssumed)
 
 
 class RuleCheck:
-    """Follows the log of a simulated cluster from its first event."""
+    """Checks a simulated cluster's log against the scheduling rules, event by event from the start."""
 
     def __init__(self) -> None:
         self.events: list[ev.Event] = []
@@ -29,7 +29,7 @@ class RuleCheck:
         """The keys of the Pods that the last attempt has bound so far."""
 
     def check_events(self, events: Sequence[ev.Event]) -> Difference | None:
-        """Read the next whole batches, up to the first event that breaks a rule."""
+        """Check the next events, which must be whole batches; return the first violation, or None."""
         if events and isinstance(events[0].payload, ev.ClusterObserved):
             return None  # the objects of a real cluster are recorded in part, and late
         for event, following in zip_longest(events, events[1:]):
@@ -41,13 +41,13 @@ class RuleCheck:
                     type(event.payload) in _BINDINGS
                     and type(following and following.payload) not in _BINDINGS
                 ):
-                    _check_minimum_and_topology(self._objects, self._bound)
+                    _check_min_count_and_topology(self._objects, self._bound)
             except BrokenRule as broken:
                 return Difference(f"{broken}.", event.position, broken.unequal, _SIDES, "rules")
         return None
 
     def find_overdue_attempt(self, now: int) -> Difference | None:
-        """Find an entity that is due at `now`, when the worker has nothing left to do."""
+        """Report a queued Pod or group that is due at `now` but untried. Call when the worker is idle."""
         for name, entity in self._objects.entities.items():
             if self._objects.is_due_for_attempt(name, now):
                 why = "it is not gated" if entity.backoff_us is None else "a change could help it"
@@ -68,7 +68,7 @@ class RuleCheck:
                 then = LoggedObjects(self.events[: payload.snapshot]) if is_late else self._objects
                 _check_gate_and_backoff(then, payload)
                 _check_queue_order(then, payload)
-                _check_refusal_is_justified(then, payload)
+                _check_unscheduled_does_not_fit(then, payload)
             case ev.PodBound() | ev.PodAssumed() if type(payload) in _BINDINGS:
                 self._check_unchanged_since_snapshot(f"Pod/{payload.pod}", f"Node/{payload.node}")
                 _check_binding(self._objects, payload.pod, payload.node)
@@ -80,7 +80,7 @@ class RuleCheck:
                 pass
 
     def _check_unchanged_since_snapshot(self, *subjects: str) -> None:
-        """Check that no event between the snapshot and the commit of the decision is about `subjects`."""
+        """Raise BrokenRule if one of the named objects changed between a decision and its commit."""
         if (attempt := self._attempt) is None:
             return
         for event in takewhile(lambda each: each.payload is not attempt, self.events[attempt.snapshot :]):
@@ -113,9 +113,10 @@ def _check_gate_and_backoff(objects: LoggedObjects, attempt: ev.GroupAttempted) 
 
 
 def _check_queue_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
-    """Check that no due entity has a higher priority, or the same priority and an earlier place in the queue.
+    """Raise BrokenRule if the attempt skipped a due Pod or group that is ahead of it in the queue.
 
-    The policy `gpu` has its own order within a priority, and reviews its holds out of turn.
+    Ahead means a higher priority, or the same priority and queued earlier. Under the policy `gpu`, only
+    successful attempts are checked, and only by priority.
     """
     if objects.config.gpu and attempt.outcome != "scheduled":
         return
@@ -133,7 +134,7 @@ def _check_queue_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> No
             raise BrokenRule(what, "entity", attempt.entity, name)
 
 
-def _check_refusal_is_justified(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
+def _check_unscheduled_does_not_fit(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
     name, outcome = attempt.entity, attempt.outcome
     if outcome != "scheduled" and objects.certainly_fits(name):
         raise BrokenRule(f"{name} is refused, although it fits", "outcome", outcome, "scheduled")
@@ -155,8 +156,8 @@ def _check_binding(objects: LoggedObjects, key: str, node: str) -> None:
             raise BrokenRule(what, f"the free {resource}", f"{float(free):g}", f"at least {float(request):g}")
 
 
-def _check_minimum_and_topology(objects: LoggedObjects, bound: Sequence[str]) -> None:
-    """Check that each group above the `bound` Pods has its minimum on nodes, in one domain; leaves first."""
+def _check_min_count_and_topology(objects: LoggedObjects, bound: Sequence[str]) -> None:
+    """Raise BrokenRule if a group of the `bound` Pods is below its minimum, or spans topology domains."""
     nodes_by_group: dict[str, list[str]] = {}
     for pod in map(objects.pods.__getitem__, bound):
         for group in objects.group_and_ancestors(pod.group):
@@ -179,7 +180,10 @@ def _check_minimum_and_topology(objects: LoggedObjects, bound: Sequence[str]) ->
 
 
 def _check_preemption_victim(objects: LoggedObjects, evicted: ev.PodEvicted) -> None:
-    """Check the priorities. `policy.py` checks the Pods that the policy `gpu` releases."""
+    """Raise BrokenRule unless the victim is on the node, and its preemptor may preempt and outranks it.
+
+    For Pods that the policy `gpu` releases, `policy.py` checks the priorities instead.
+    """
     victim, preemptor = objects.pods.get(evicted.pod), objects.spec_of(evicted.preemptor)
     what = f"Pod {evicted.pod} is evicted for {evicted.preemptor}"
     if victim is None or victim.node != evicted.node:

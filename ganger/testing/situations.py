@@ -28,21 +28,22 @@ _POOL: Final = "example.com/pool"
 
 @dataclass(frozen=True)
 class Work:
-    """The worker does all that is due within `seconds`."""
+    """A test step: run the scheduler's worker for `seconds` of virtual time."""
 
     seconds: int = 0
 
 
 @dataclass(frozen=True)
 class Restart:
-    """The process starts again from a snapshot."""
+    """A test step: restart the scheduler from a snapshot."""
 
 
 @dataclass(frozen=True)
 class Overtake:
-    """Another process acts between the next decision and its commit. Without `action`, it decides too.
+    """A test step: another process performs `action` between the next decision and its commit.
 
-    No decision relies on an action that `is_harmless`.
+    Without `action`, it commits the same decision first. `is_harmless` means that the commit must still
+    succeed.
     """
 
     action: Action | None
@@ -56,7 +57,7 @@ _WORK_PAST_BACKOFF: Final = Work(75)
 
 
 class _Pool:
-    """Makes the objects of one situation. Their names begin with `name`, and each Pod requests one core."""
+    """Builds the nodes and one-core Pods of one test scenario, all prefixed with `name`."""
 
     def __init__(self, name: str, random: Random) -> None:
         self.name, self.random = name, random
@@ -76,32 +77,32 @@ class _Pool:
         pods = {"nodeSelector": {_POOL: self.name}, **spec}
         return group_with_pods(f"{self.name}-{suffix}", size, [1] * size, parent=parent, pods=pods, **spec)
 
-    def work_and_maybe_restart(self) -> Iterator[SituationStep]:
+    def backoff_and_restart_steps(self) -> Iterator[SituationStep]:
         yield _WORK_PAST_BACKOFF
         if self.random.random() < 0.3:
             yield Restart()
 
 
-def _apply_action(*manifests: Manifest) -> Apply:
+def _build_apply_step(*manifests: Manifest) -> Apply:
     return Apply(manifests)
 
 
-def _change_field_action(manifest: Manifest, what: str, value: object = None) -> ChangeField:
+def _field_change_step(manifest: Manifest, what: str, value: object = None) -> ChangeField:
     return ChangeField(manifest["kind"], key_of(manifest), what, value)
 
 
-def _delete_action(manifest: Manifest) -> Delete:
+def _build_delete_step(manifest: Manifest) -> Delete:
     return Delete(manifest["kind"], key_of(manifest), 0)
 
 
 def one_pod_short(pool: _Pool) -> Iterator[SituationStep]:
-    """Gate a gang in each way, in any order: it lacks a Pod, its minCount is raised, or a Pod has a gate."""
+    """Yield steps that block and unblock a gang: by a missing Pod, a raised minCount, a scheduling gate."""
     group, *pods = pool.gang_manifests("gang", 2)
     single = pool.pod("single", gates=["example.com/wait"])
-    yield _apply_action(pool.node("node", 5), group, pods[0], single)
-    yield from pool.work_and_maybe_restart()
-    yield _apply_action(pods[1])
-    yield _change_field_action(single, "ungate")
+    yield _build_apply_step(pool.node("node", 5), group, pods[0], single)
+    yield from pool.backoff_and_restart_steps()
+    yield _build_apply_step(pods[1])
+    yield _field_change_step(single, "ungate")
     yield Work()
     late, gated = (
         pool.pod(suffix, group=group["metadata"]["name"], gates=gates)
@@ -109,32 +110,32 @@ def one_pod_short(pool: _Pool) -> Iterator[SituationStep]:
     )
     ways: list[list[SituationStep]] = [
         [
-            _change_field_action(group, "minCount", 5),
-            _apply_action(late),
-            _change_field_action(group, "minCount", 3),
+            _field_change_step(group, "minCount", 5),
+            _build_apply_step(late),
+            _field_change_step(group, "minCount", 3),
         ],
-        [_apply_action(gated), _change_field_action(gated, "ungate")],
+        [_build_apply_step(gated), _field_change_step(gated, "ungate")],
     ]
     for *gating, ungating in pool.random.sample(ways, len(ways)):
         yield from gating
-        yield from pool.work_and_maybe_restart()
+        yield from pool.backoff_and_restart_steps()
         yield ungating
         yield Work()
 
 
 def one_node_short(pool: _Pool) -> Iterator[SituationStep]:
-    """Refuse a gang its last node for one reason after the other, and then let it have the node."""
+    """Yield steps in which a gang's last node is unusable for one reason after another, and then usable."""
     group, *pods = pool.gang_manifests("gang", pool.size)
-    yield _apply_action(pool.node("first", pool.size - 1), deleted := pool.node("deleted", 1))
-    yield _delete_action(deleted)
-    yield _apply_action(group, *pods)
-    yield from pool.work_and_maybe_restart()
+    yield _build_apply_step(pool.node("first", pool.size - 1), deleted := pool.node("deleted", 1))
+    yield _build_delete_step(deleted)
+    yield _build_apply_step(group, *pods)
+    yield from pool.backoff_and_restart_steps()
     for number, fields in enumerate(pool.random.sample(_OBSTACLES, pool.random.choice([0, 5, 5, 5]))):
         # Such a node does not wake the gang, but a change of its own PodGroup does.
         relabeled = group | {"metadata": group["metadata"] | {"labels": {"change": str(number)}}}
-        yield _apply_action(pool.node("last", 1, **fields), relabeled)
+        yield _build_apply_step(pool.node("last", 1, **fields), relabeled)
         yield _WORK_PAST_BACKOFF
-    yield _apply_action(pool.node("last", 1))
+    yield _build_apply_step(pool.node("last", 1))
     yield _WORK_PAST_BACKOFF
 
 
@@ -149,44 +150,46 @@ _OBSTACLES: Final[tuple[Manifest, ...]] = (
 
 
 def full_node(pool: _Pool) -> Iterator[SituationStep]:
-    """Pass one core from Pod to Pod. A Pod is deleted, ends or is preempted, in any order."""
+    """Yield steps in which Pods wait for a one-core node whose Pod is deleted, ends or is preempted."""
     running = pool.pod("first")
-    yield _apply_action(pool.node("node", 1), running)
+    yield _build_apply_step(pool.node("node", 1), running)
     for way in pool.random.sample(["deleted", "ended"], 2):
-        yield _apply_action(waiting := pool.pod(f"after-{way}"))
-        yield from pool.work_and_maybe_restart()
+        yield _build_apply_step(waiting := pool.pod(f"after-{way}"))
+        yield from pool.backoff_and_restart_steps()
         yield (
-            _delete_action(running)
+            _build_delete_step(running)
             if way == "deleted"
-            else _change_field_action(running, "phase", "Succeeded")
+            else _field_change_step(running, "phase", "Succeeded")
         )
         yield _WORK_PAST_BACKOFF
         running = waiting
-    yield _apply_action(pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"])))
-    yield Overtake(_delete_action(running))
-    yield _apply_action(pool.pod("victim", node=f"{pool.name}-node"))
+    yield _build_apply_step(
+        pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"]))
+    )
+    yield Overtake(_build_delete_step(running))
+    yield _build_apply_step(pool.pod("victim", node=f"{pool.name}-node"))
     yield _WORK_PAST_BACKOFF
 
 
 def one_group_short(pool: _Pool) -> Iterator[SituationStep]:
-    """Let a composite lack a group, then lack a core for that group, and then start."""
+    """Yield steps in which a CompositePodGroup lacks a child group, then a core for it, and then starts."""
     root = parent = f"{pool.name}-root"
-    yield _apply_action(pool.node("first", 2), composite(root, 2), *pool.gang_manifests("a", 1, root))
+    yield _build_apply_step(pool.node("first", 2), composite(root, 2), *pool.gang_manifests("a", 1, root))
     if pool.random.random() < 0.5:
-        yield _apply_action(child_composite(parent := f"{pool.name}-inner", 1, parent=root))
+        yield _build_apply_step(child_composite(parent := f"{pool.name}-inner", 1, parent=root))
     *rest, last = pool.random.sample(pool.gang_manifests("b", 2, parent), 3)
     for manifests in (rest, [last], [pool.node("last", 1)]):
-        yield _apply_action(*manifests)
-        yield from pool.work_and_maybe_restart()
+        yield _build_apply_step(*manifests)
+        yield from pool.backoff_and_restart_steps()
 
 
 def rivals(pool: _Pool) -> Iterator[SituationStep]:
-    """Queue Pods and gangs of two priorities at different times, before the worker sees any of them."""
-    yield _apply_action(pool.node("node", 1))
+    """Yield steps that queue Pods and gangs of two priorities for one core before the scheduler runs."""
+    yield _build_apply_step(pool.node("node", 1))
     classes: list[Manifest] = [{}, {}, {"priorityClassName": pool.random.choice(["high", "calm"])}]
     for suffix, spec in zip(pool.random.sample("abc", 3), pool.random.sample(classes, 3), strict=True):
         is_gang = pool.random.random() < 0.5
-        yield _apply_action(
+        yield _build_apply_step(
             *(pool.gang_manifests(suffix, 1, **spec) if is_gang else [pool.pod(suffix, **spec)])
         )
         yield Wait(pool.random.choice([0, 400, 400]), 0)
@@ -196,42 +199,42 @@ def rivals(pool: _Pool) -> Iterator[SituationStep]:
 
 
 def retries(pool: _Pool) -> Iterator[SituationStep]:
-    """Retry the older of two refused gangs during its backoffs, and then add a node for one of them."""
-    yield _apply_action(*pool.gang_manifests("older", 1), *pool.gang_manifests("younger", 1))
+    """Yield steps that add Pods to the older of two gangs in backoff, and then a node for only one Pod."""
+    yield _build_apply_step(*pool.gang_manifests("older", 1), *pool.gang_manifests("younger", 1))
     for number in range(pool.size):
         yield Work(2)
-        yield _apply_action(pool.pod(f"more-{number}", group=f"{pool.name}-older"))
-    yield from pool.work_and_maybe_restart()
-    yield _apply_action(pool.node("node", 1))
+        yield _build_apply_step(pool.pod(f"more-{number}", group=f"{pool.name}-older"))
+    yield from pool.backoff_and_restart_steps()
+    yield _build_apply_step(pool.node("node", 1))
     yield Work()
 
 
 def late_commits(pool: _Pool) -> Iterator[SituationStep]:
-    """Change each object that the decision for a gang relies on before the commit, and change it back."""
+    """Yield steps that change a gang's node, Pods or PodGroup between its decision and the commit."""
     host, (group, running, *pods) = pool.node("node", 3), pool.gang_manifests("gang", 3)
     running["spec"]["nodeName"] = host["metadata"]["name"]
     squatter = pool.pod("squatter", node=host["metadata"]["name"])
     changes: list[tuple[Action, Action]] = [
-        (_apply_action(pool.node("node", 3, **pool.random.choice(_OBSTACLES))), _apply_action(host)),
-        (_delete_action(host), _apply_action(host)),
-        (_apply_action(squatter), _delete_action(squatter)),
-        (_delete_action(pods[0]), _apply_action(pods[0])),
-        (_delete_action(running), _apply_action(running)),
+        (_build_apply_step(pool.node("node", 3, **pool.random.choice(_OBSTACLES))), _build_apply_step(host)),
+        (_build_delete_step(host), _build_apply_step(host)),
+        (_build_apply_step(squatter), _build_delete_step(squatter)),
+        (_build_delete_step(pods[0]), _build_apply_step(pods[0])),
+        (_build_delete_step(running), _build_apply_step(running)),
         (
-            _change_field_action(pods[1], "phase", "Failed"),
-            _apply_action(pool.pod("spare", group=group["metadata"]["name"])),
+            _field_change_step(pods[1], "phase", "Failed"),
+            _build_apply_step(pool.pod("spare", group=group["metadata"]["name"])),
         ),
-        (_change_field_action(group, "minCount", 4), _apply_action(group)),
+        (_field_change_step(group, "minCount", 4), _build_apply_step(group)),
     ]
     if pool.random.random() < 0.5:
         slower = configuration(podMaxBackoffSeconds=11)
         changes.append((ConfigureScheduler(slower), ConfigureScheduler(configuration())))
     yield Work()
-    yield _apply_action(host, group, running, *pods)
+    yield _build_apply_step(host, group, running, *pods)
     for change, undoing in pool.random.sample(changes, len(changes)):
         yield Overtake(change)
         yield undoing
-    harmless = Overtake(_apply_action(priority_class(pool.name, 1)), is_harmless=True)
+    harmless = Overtake(_build_apply_step(priority_class(pool.name, 1)), is_harmless=True)
     yield pool.random.choice([harmless, Overtake(None)])
     yield Work()
 
@@ -243,6 +246,6 @@ SITUATIONS: Final[dict[str, Callable[[_Pool], Iterator[SituationStep]]]] = {
 
 
 def situation_steps(situation: str, variant: int, number: int) -> Iterator[SituationStep]:
-    """Yield the steps of a `situation`, or none for the variant 0. `number` makes its names unique."""
+    """Yield a named scenario's steps. `variant` is the random seed (0: no steps); `number` a name suffix."""
     if variant:
         yield from SITUATIONS[situation](_Pool(f"{situation.replace('_', '-')}-{number}", Random(variant)))

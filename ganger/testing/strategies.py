@@ -134,7 +134,7 @@ def _random_pod(random: Random, name: str) -> Manifest:
 
 
 def _random_gang(random: Random) -> tuple[Manifest, ...]:
-    """A group and some of its Pods, which are equal or all different."""
+    """Return a random PodGroup (sometimes left out) and some of its Pods, identical or each random."""
     pod_group = _random_pod_group(random)
     names = MEMBERS[pod_group["metadata"]["name"]]
     seed = random.randrange(1000)
@@ -192,7 +192,7 @@ SOME_CONTESTS = [_random_scoring_scenario(Random(seed)) for seed in range(60)]
 
 
 def _sampled_by_index(values: Sequence[T]) -> st.SearchStrategy[T]:
-    """Return a strategy for one of `values`, whose repr omits them, since it would be long."""
+    """Like `st.sampled_from`, but with a short repr that does not list the values."""
     return st.integers(0, len(values) - 1).map(lambda index: values[index])
 
 
@@ -238,22 +238,22 @@ MACHINE_ACTIONS = st.one_of(
 
 
 def node_manifests() -> st.SearchStrategy[Manifest]:
-    """Nodes of four names."""
+    """Return a strategy for Node manifests, named n0 to n3."""
     return _NODE_MANIFESTS
 
 
 def contests() -> st.SearchStrategy[tuple[Manifest, ...]]:
-    """Nodes, and a few brief Pods that fit on each node, so that the scores decide."""
+    """Return a strategy for nodes and small Pods that fit on all of them, so that scoring picks the node."""
     return _sampled_by_index(SOME_CONTESTS)
 
 
 def pod_manifests() -> st.SearchStrategy[Manifest]:
-    """Pods with a few names, most of them members of a group."""
+    """Return a strategy for Pod manifests from a small set of names; most belong to a PodGroup."""
     return _POD_MANIFESTS
 
 
 def gangs() -> st.SearchStrategy[tuple[Manifest, ...]]:
-    """Groups with their Pods: the group first, last or missing."""
+    """Return a strategy for a gang's Pods, with its PodGroup before them, after them or missing."""
     return _sampled_by_index(SOME_GANGS)
 
 
@@ -289,12 +289,12 @@ def _deduplicate_manifests(manifests: Sequence[Manifest]) -> tuple[Manifest, ...
 
 
 def actions() -> st.SearchStrategy[Action]:
-    """Nodes, groups, trees, budgets and Pods are created, changed and deleted. Some changes are refused."""
+    """Return a strategy for creating, changing and deleting cluster objects. Some actions get rejected."""
     return _SOME_ACTIONS
 
 
 def any_actions() -> st.SearchStrategy[Action]:
-    """Like `actions()`, and the scheduler is configured."""
+    """Return a strategy like `actions()` that also changes the scheduler's configuration."""
     return _ANY_ACTIONS
 
 
@@ -306,9 +306,9 @@ def wait_steps() -> st.SearchStrategy[Wait]:
 def memory_clusters(
     *, min_size: int = 0, max_size: int = 40, asked: st.SearchStrategy[Action] = _ANY_ACTIONS
 ) -> st.SearchStrategy[MemoryCluster]:
-    """Clusters after `min_size` to `max_size` steps.
+    """Return a strategy for in-memory clusters after `min_size` to `max_size` random steps.
 
-    A step is a change from `asked`, or some time in which nodes and the scheduler act.
+    A step is an action from the strategy `asked`, or a wait in which kubelets and the scheduler run.
     """
     return st.builds(
         _cluster_after_steps,
@@ -320,7 +320,7 @@ def memory_clusters(
 def logs(
     *, min_size: int = 0, max_size: int = 40, asked: st.SearchStrategy[Action] = _ANY_ACTIONS
 ) -> st.SearchStrategy[list[Event]]:
-    """The event logs of such clusters, complete and valid."""
+    """Return a strategy for the event logs of `memory_clusters()`."""
     return memory_clusters(min_size=min_size, max_size=max_size, asked=asked).map(
         lambda cluster: cluster.events
     )

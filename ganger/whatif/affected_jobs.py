@@ -41,8 +41,8 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     because: str | None = None
 
 
-def jobs_by_entity(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
-    """The job of each of `entities`. A group is its own job, as is a Pod that nothing owns."""
+def map_entities_to_jobs(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
+    """Map each Pod or group to its job: a Pod's owning workload, or else the Pod or group itself."""
     jobs = {entity: entity for entity in entities}
     keys = {entity.removeprefix("Pod/") for entity in entities if entity.startswith("Pod/")}
     for fork in forks:
@@ -53,7 +53,7 @@ def jobs_by_entity(entities: Collection[str], forks: Sequence[Fork]) -> dict[str
     return jobs
 
 
-def job_differences(
+def summarize_effects_by_job(
     differences: Sequence[OutcomeDifference],
     job_of: Mapping[str, str],
     evicted: Sequence[DrainedPod],

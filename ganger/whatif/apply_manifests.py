@@ -35,10 +35,10 @@ from ganger.worker.cluster import Cluster
 def apply_to_fork(
     cluster: Cluster, manifests: Sequence[dict[str, Any]], accepted: Container[str] = ()
 ) -> list[RequestOutcome]:
-    """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused.
+    """Apply `manifests` to a fork, including kinds that ganger only reads; return an outcome per object.
 
-    Jobs of unknown kinds are left out. The API server has checked those whose subjects are `accepted`.
-    JobKinds are logged first, and are not reported as changes.
+    Raises Refused for an invalid one. Jobs of unknown kinds are skipped. `accepted` names the objects that
+    passed the API server's dry run. JobKinds are logged first, and get no outcome.
     """
     if declared_now := job_kind_events(cluster.state, job_kinds_among(manifests)):
         cluster.append(declared_now, actor=USER)
@@ -76,7 +76,7 @@ def _subject_of(manifest: dict[str, Any]) -> str:
 
 
 def _with_generated_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
-    """Return `manifest` with a free name for its `generateName`. The same change gets the same names."""
+    """Return `manifest` with an unused, deterministic name if it has only a `generateName`."""
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict) or metadata.get("name"):
         return manifest

@@ -25,9 +25,9 @@ from ganger.why.trial.as_observed import observed_events_for
 
 
 class ControllerObjects(NamedTuple):
-    """The objects created for a job. `doubt` is a clause on unknowns; `findings` are about Volcano or KAI.
+    """The events that create a job's Pods and groups, with findings on Volcano or KAI and any `doubt`.
 
-    If one of these needs a change, `blocked` is the job with its objects, which must stay out of the fork.
+    If a finding blocks the job, there are no events, and `blocked` is the job as it would be with its Pods.
     """
 
     events: Sequence[Payload] = ()
@@ -43,7 +43,7 @@ def simulate_job_controller(
     needed: int,
     placings: Mapping[str, QueueAdditions] | None,
 ) -> ControllerObjects:
-    """Return a job's new Pods and groups. `written` is its manifest, with the fields that a log drops."""
+    """Return the events that create a job's Pods and groups. `written` is the user's untrimmed manifest."""
     planned = plan_new_pods(case, roles, placings)
     top = case.job.parts[0] if case.job.parts else None
     pods = [json.decode(each.object) for each in planned.events if isinstance(each, PodAdded)]
@@ -70,7 +70,7 @@ def creation_events_for_pods(
     before: Sequence[Payload] = (),
     groups: Sequence[Manifest] = (),
 ) -> ControllerObjects:
-    """Return the events `before`, then those that create `groups`, a gang system's group, and `pods`."""
+    """Return the events that create a job's groups and Pods, or none if Volcano or KAI would block it."""
     state, owners = case.state, [] if case.ref.kind == POD.name else [job]
     if state.observed is None:  # no other scheduler runs in a simulated cluster
         return ControllerObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], owners)])
@@ -94,7 +94,7 @@ def creation_events_for_pods(
 
 
 def needs_change_or_is_unknown(finding: Finding) -> bool:
-    """Return True if `finding` needs a change or is "cannot tell". False for "no cause was found"."""
+    """Return True if the finding blocks until something is changed, or is "cannot tell" (not NO_CAUSE)."""
     may_block = finding.needs_change or finding.status is Effect.UNKNOWN
     return may_block and finding.topic is not Topic.NO_CAUSE
 

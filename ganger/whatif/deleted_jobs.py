@@ -19,12 +19,12 @@ from ganger.worker.cluster import Cluster
 
 
 def parse_kind_to_delete(word: str) -> Kind:
-    """Return the built-in kind named `word`, or else a job kind of that name, which the cluster may know."""
+    """Return the built-in Kind that the user named; any other name is taken as a job kind."""
     return find_kind(word) or _ad_hoc_job_kind(word)
 
 
 def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
-    """Delete objects of a fork, by kind and key. The Pods of a job go at once. Raises NotFound."""
+    """Delete objects from a fork; a job's Pods get no grace period. Raises NotFound if one is missing."""
     objects: list[tuple[Kind, str]] = []
     outcomes: list[RequestOutcome] = []
     for kind, key in dict.fromkeys(targets):
@@ -45,7 +45,7 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
 
 
 def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
-    """Delete the `jobs` that still have an object, and return their outcomes. A shared group goes once."""
+    """Delete the jobs that still exist, and return an outcome for each. A shared group is deleted once."""
     cases = (Case(cluster, cluster.state, cluster.clock.now(), ref) for ref in jobs)
     gone = {case.ref: payloads for case in cases if (payloads := list(_deletion_events(case)))}
     if gone:

@@ -59,7 +59,7 @@ class DrainOutcome(WhatIfPart, frozen=True, kw_only=True):
 
 
 class Drain:
-    """The drain of `nodes` in `fork`, which are cordoned. `before` is the State without any change."""
+    """A simulated `kubectl drain` of cordoned nodes in a fork. `before` is the unchanged cluster."""
 
     def __init__(self, fork: Fork, before: State, nodes: Collection[str]) -> None:
         self._fork = fork
@@ -86,7 +86,7 @@ class Drain:
         return any(self._evictable_pods())
 
     def evict_allowed_pods(self) -> bool:
-        """Evict all Pods that their budgets allow now; return False if there is none."""
+        """Evict all Pods whose PodDisruptionBudgets allow it now; return False if none was evicted."""
         pods, cluster = list(self._evictable_pods()), self._fork.cluster
         if not pods:
             return False
@@ -106,7 +106,7 @@ class Drain:
         return True
 
     def outcome(self, *, is_final: bool) -> DrainOutcome:
-        """Return the result. Raises BadRequest if Pods remain and `is_final`: kubectl would never end."""
+        """Return the drain's result. Raises BadRequest if the run is over but Pods are not evicted."""
         state = self._fork.state
         blocker = next(map(self._blocked_eviction_message, self._remaining_pods()), "")
         if blocker and is_final:
@@ -172,14 +172,14 @@ class Drain:
 
 
 def active_pods_on_nodes(cluster: Cluster, nodes: Collection[str]) -> list[tuple[Pod, Mapping[str, Any]]]:
-    """The Pods on `nodes` that neither have ended nor are being deleted, by key, with their manifests."""
+    """Return the unfinished, non-terminating Pods on `nodes` with their manifests, sorted by key."""
     pods = [pod for pod in cluster.state.pods.values() if pod.bound_to in nodes and is_active(pod)]
     manifests = cluster.manifests_at({pod.manifest for pod in pods})
     return [(pod, manifests[pod.manifest]) for pod in sorted(pods, key=lambda pod: pod.key)]
 
 
 def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
-    """Return True for a DaemonSet Pod or a mirror Pod. A record has only the owner of a mirror Pod."""
+    """Return True for a DaemonSet Pod or a mirror Pod (recorded ones are recognized by a Node owner)."""
     metadata = manifest["metadata"]
     owner = _controller_reference(metadata) or {}
     is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
@@ -228,9 +228,9 @@ def _healthy_pod_count(budget: DisruptionBudget, state: State) -> int:
 
 
 def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) -> int:
-    """Return the number of Pods of `budget` that must stay running.
+    """Return how many Pods of a PodDisruptionBudget must stay running.
 
-    Its status also knows which Pods are not ready, so that decides, unless the change has edited the budget.
+    The budget's observed status is preferred, as it reflects readiness, unless the budget was edited.
     """
     if budget.observed is None or before.budgets.get(budget.key) != budget:
         return budget_status_from_expected_pods(budget, _pods_covered_by_budget(budget, fork.state)).desired

@@ -23,7 +23,7 @@ class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
 
 
 def gangs_dropped_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
-    """The gangs that have their minimum in `without`, but not in `changed`, by name."""
+    """Yield the gangs that have their minimum of members before the change but not after, by name."""
     before, after = _MemberCounts(without), _MemberCounts(changed)
     for kind in (COMPOSITE, POD_GROUP):
         for key, group in sorted(changed.groups_of_kind(kind).items()):

@@ -34,7 +34,7 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
 
 
 def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
-    """Yield the gangs that are gated in both forks, by name, except those whose admission is `judged`."""
+    """Yield, for each gang gated in both forks, whether it would fit in each. Skips those in `judged`."""
     gated = (
         gang
         for gang in gated_gangs(changed.cluster, changed.state)
@@ -42,8 +42,8 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
     )
     for gang in islice(gated, _MAX_GANGS):
         subject = gang.group.subject
-        room_without, unknown_without = _room_and_doubt_texts(without, subject)
-        room, unknown = _room_and_doubt_texts(changed, subject)
+        room_without, unknown_without = _describe_fit_or_why_unknown(without, subject)
+        room, unknown = _describe_fit_or_why_unknown(changed, subject)
         yield HeldOutcome(
             group=subject,
             system=gang.system.system,
@@ -54,7 +54,7 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
         )
 
 
-def _room_and_doubt_texts(fork: Fork, subject: str) -> tuple[str, str]:
+def _describe_fit_or_why_unknown(fork: Fork, subject: str) -> tuple[str, str]:
     """Return two texts: where the group's Pods fit, and why that is unknown. Each may be empty."""
     group = fork.state.group_of(subject)
     assert group is not None

@@ -73,7 +73,7 @@ class AdmissionComparison:
     def evict_and_admit(self) -> dict[Ref, Submission | None]:
         """Carry out in the changed fork the evictions and admissions that differ between the forks.
 
-        Returns the jobs on which no controller may act; None for those not looked at.
+        Returns the jobs that must not be submitted again, each with its Submission, or None if it has none.
         """
         turns, fork = self._turns, self._changed
         pods = [
@@ -106,7 +106,7 @@ class AdmissionComparison:
                 yield ref
 
     def workload_outcomes(self) -> Iterator[WorkloadOutcome]:
-        """Yield the Workloads that differ at the end, also those with quota that fit in only one fork."""
+        """Yield an outcome for each Workload whose admission or fit differs between the two forks."""
         turns = self._turns
         for key, workload in sorted(turns.objects.workloads.items()):
             granted, lost = turns.admitted.get(key), turns.evicted.get(key)

@@ -21,9 +21,10 @@ from ganger.worker.object_views import record_of
 
 
 class KueueDecisions(NamedTuple):
-    """The result of Kueue's cycles in a fork, by Workload key. `objects` are those before the cycles.
+    """Kueue's simulated admissions and evictions in a fork, by Workload key.
 
-    `jobs` has the job of each Workload that has one, and `unknown` says why the model cannot tell.
+    `objects` is the state before the simulation, `jobs` has each Workload's owner, and `unknown` has the
+    reason for each undecided Workload.
     """
 
     objects: QuotaObjects
@@ -56,7 +57,7 @@ def case_in_fork(fork: Fork, ref: Ref) -> Case:
 
 
 def with_case_before_change(without: Fork, case: Case) -> Case:
-    """Return `case` with the same job in the unchanged fork as `original`. A new Pod or group has none."""
+    """Return `case` with `original` set to the job in the unchanged fork, unless it is a new Pod or group."""
     ref = case.ref
     if ref.kind in SCHEDULED_KINDS and record_of(without.state, ref.kind, ref.key) is None:
         return case
@@ -64,7 +65,7 @@ def with_case_before_change(without: Fork, case: Case) -> Case:
 
 
 def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDecisions:
-    """Run Kueue's cycles on `fork`. Jobs that are `edited`, or lack a Workload, get theirs first."""
+    """Simulate Kueue until nothing changes. Workloads are first built for edited jobs and new jobs."""
     state, reading = fork.state, kueue_reading(fork.state)
     workloads, jobs = dict(reading.objects.workloads), {}
     stops = {key: reading.extra_admission_stops(each) for key, each in workloads.items() if not each.finished}

@@ -28,7 +28,7 @@ def validate_submitted_manifest(
 ) -> None:
     """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods.
 
-    An API server that has accepted it has validated a built-in kind, but not the templates of another kind.
+    If it passed a dry run (`is_accepted`), field validation is skipped for built-in kinds only.
     """
     raise_if_invalid(manifest, placeholder_faults(manifest))
     is_of_user = readers[qualified_kind(manifest)].is_of_user
@@ -40,7 +40,7 @@ def validate_submitted_manifest(
 
 
 def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:
-    """Yield the unknown time zone of a schedule. Not every machine has all names, so some cannot tell."""
+    """Yield an error for an unknown `spec.timeZone`; none if this machine's zone list is incomplete."""
     for path, parent, field, name in walk_leaf_values(manifest):
         if (parent, field) == ("spec", "timeZone") and qualified_kind(manifest) in READER_OF:
             zones = available_timezones() - {"localtime"}

@@ -47,7 +47,7 @@ MAX_SINGLE_PODS: Final = 100
 def admit_new_objects(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], accepted: Container[str] = ()
 ) -> list[Submission]:
-    """Admit new jobs and Pods; return the Pods without a controller. Raises BadRequest for a refusal.
+    """Simulate admission of new jobs and Pods; return a Submission per bare Pod. May raise BadRequest.
 
     The objects whose subjects are `accepted` have passed the real admission in a dry run.
     """
@@ -76,7 +76,7 @@ def admit_new_objects(
         _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
         for pod in pods[:MAX_SINGLE_PODS]
     ]
-    doubts = dict(_add_pods_with_workloads(changed, gated))
+    doubts = dict(_add_gated_pods_and_workloads(changed, gated))
     return [
         *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in submissions),
         *(
@@ -110,9 +110,10 @@ def _apply_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> N
 def _admit_pod(
     without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None], has_passed: bool
 ) -> Submission:
-    """Add the Pod to `fork` as its cluster would make it. If Kueue gates it, `gate` gets it.
+    """Simulate a bare Pod's admission, and add it to the fork, or pass it to `gate` if Kueue gates it.
 
-    A Pod that `has_passed` a dry run is complete. But that run did not count the other Pods against a quota.
+    After a server dry run (`has_passed`), only ResourceQuotas are checked: that run ignored the other new
+    Pods.
     """
     ref, state = _pod_ref(written), fork.state
     assumed = () if has_passed else describe_added_tolerations(state, written["spec"])
@@ -154,8 +155,8 @@ def _may_block_at_scheduling(finding: Finding) -> bool:
     return finding.stage is Stage.SCHEDULING and needs_change_or_is_unknown(finding)
 
 
-def _add_pods_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:
-    """Add the `gated` Pods with their Workloads. Yield those whose Workload is unknown, with the reason."""
+def _add_gated_pods_and_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:
+    """Add Kueue-gated Pods and their Workloads; yield (Pod, reason) where no Workload can be built."""
     groups: dict[tuple[str, str], list[Manifest]] = {}
     for pod in gated:
         ref = _pod_ref(pod)

@@ -41,9 +41,9 @@ class NodeChanges(NamedTuple):
                 )
 
     def apply_to_cluster(self, cluster: Cluster) -> tuple[list[RequestOutcome], set[str]]:
-        """Add nodes, then cordon, also the nodes to drain. Raises NotFound.
+        """Add the new nodes, then cordon those to cordon or drain. Raises NotFound for an unknown node.
 
-        Also returns the Pods that come with the new nodes, as `Pod/namespace/name`.
+        Returns the outcomes, and the new nodes' DaemonSet and static Pods as `Pod/namespace/name`.
         """
         outcomes: list[RequestOutcome] = []
         daemons: set[str] = set()

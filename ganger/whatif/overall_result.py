@@ -11,7 +11,7 @@ from ganger.whatif.whatif import WhatIf
 
 
 def would_all_jobs_start(jobs: Sequence[SubmittedJob]) -> bool | None:
-    """Return False if a job would not start; else None if ganger cannot tell of one, or there is no job."""
+    """Return True if all jobs would start, False if one would not; None if unknown or without jobs."""
     if any(job.starts is False for job in jobs):
         return False
     return True if jobs and all(job.starts for job in jobs) else None
@@ -31,7 +31,7 @@ def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
 
 
 def effects_on_other_jobs(result: WhatIf) -> WhatIf:
-    """Return `result` without the submitted jobs in its other lists, unless they lose Pods."""
+    """Return the what-if result without its entries on the submitted jobs, unless these are evicted."""
     submitted_names = {name for job in result.submitted for name in job.names}
     jobs = [job for job in result.jobs if job.job in submitted_names and not job.evicted]
     entities = submitted_names.union(*(job.entities for job in jobs))

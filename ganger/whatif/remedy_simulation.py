@@ -55,7 +55,7 @@ class AffectedJob(WhatIfPart, frozen=True, kw_only=True):
 
     @property
     def loss(self) -> tuple[int, int, int]:
-        """Return the job's cost of the change: Pods, microseconds of waiting, and its start (0 or 1).
+        """Return what the change costs the job: (lost Pods, extra wait in µs, 1 if it no longer starts).
 
         Negative numbers are gains.
         """
@@ -98,7 +98,7 @@ class TriedHelp(WhatIfPart, frozen=True, kw_only=True):
 
 
 class RemedySimulator:
-    """Simulates the remedies that `kept_help` finds. Results for the past are cached until the log grows."""
+    """Simulates the effects of remedies. Results for past moments are cached until the log grows."""
 
     def __init__(self, kept_help: HelpCache) -> None:
         self._help = kept_help
@@ -113,8 +113,7 @@ class RemedySimulator:
     ) -> TriedHelp:
         """Simulate the cluster with and without the remedy `name`. Raises NotFound if it would not help.
 
-        The change is worded for a reader who `sees` only some subjects. Waiting changes nothing: its edits
-        only stand for the end of other jobs.
+        `sees` selects the objects that the text may name. The remedy "wait" is simulated without edits.
         """
         cluster = self._help.cluster
         helps = self._help.explain_with_remedies(question, unwanted)
@@ -138,9 +137,9 @@ class RemedySimulator:
 def proved_remedies_by_name(
     found_help: FoundHelp, sees: Callable[[str], bool] = always_visible
 ) -> dict[str, Remedy]:
-    """Return the tested remedies that have edits, by their `url_names_of_changes`.
+    """Return the tested remedies that have edits, by the name that identifies each in a URL.
 
-    `sees` is that of the answer.
+    `sees` must be the visibility filter with which the explanation was rendered.
     """
     tested = {
         (each.kind, tuple(filter(sees, each.subjects)), each.after): each
@@ -157,7 +156,7 @@ def proved_remedies_by_name(
 
 
 class _RemedyForkComparison:
-    """Two forks of `cluster`, in which `subject` waits. Both get the later requests of the log."""
+    """Compares two forks, with and without a remedy for a waiting job. Both replay later requests."""
 
     def __init__(self, cluster: Cluster, subject: str, moment: Moment, head: int) -> None:
         self._subject = subject
@@ -207,7 +206,7 @@ class _RemedyForkComparison:
             change=change,
             fork=LogMoment(position=self._moment.position, time=rfc3339_micro(self._moment.now)),
             until=rfc3339_micro(changed.clock.now()),
-            complete=in_time and not self._is_budget_exhausted(),
+            complete=in_time and not self._is_event_limit_reached(),
             start_without=self._without.start,
             start_with=self._changed.start,
             own=target_job,
@@ -223,16 +222,16 @@ class _RemedyForkComparison:
         )
 
     def _record_and_check_done(self) -> bool:
-        """Record both forks. True at the limit, or if the job has ended and the same jobs run and wait."""
+        """Record both forks; return True at the event limit, or if the job ended and they converged."""
         self._without.record_state()
         self._changed.record_state()
         self._objects_recorded += sum(
             len(fork.state.pods) + len(fork.state.node_records) for fork in self._forks
         )
         active = self._without.active
-        return self._is_budget_exhausted() or (self._job not in active and active == self._changed.active)
+        return self._is_event_limit_reached() or (self._job not in active and active == self._changed.active)
 
-    def _is_budget_exhausted(self) -> bool:
+    def _is_event_limit_reached(self) -> bool:
         events = sum(fork.state.position - self._moment.position for fork in self._forks)
         return events + self._objects_recorded // _OBJECTS_PER_EVENT >= MOST_EVENTS
 

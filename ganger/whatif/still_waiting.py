@@ -43,9 +43,9 @@ class _Cause(NamedTuple):
 
 
 class WaitingJobs:
-    """The jobs that wait at the end of `fork`. `stopped` are those without Pods, with any known findings.
+    """The jobs that still wait at the end of a fork. `stopped` are those that got no Pods.
 
-    With `every`, the number of diagnoses has no limit. Grouping makes none once it is too `late`.
+    `every` lifts the limit on diagnoses. Grouping stops diagnosing once `late()` returns True.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class WaitingJobs:
                 )
 
     def waiting_subjects_except(self, affected: Collection[str]) -> list[str]:
-        """Return the jobs without Pods, then groups, then single Pods, except the `affected` ones."""
+        """Return the names of the waiting jobs not in `affected`: Pod-less jobs, groups, then Pods."""
         rest = (each for each in self._pods if each not in affected)
         return [*self._stopped, *sorted(rest, key=lambda each: (not each.startswith(POD_GROUP), each))]
 
@@ -84,9 +84,9 @@ class WaitingJobs:
     def group_by_cause(
         self, entities: Iterable[str], job_of: Mapping[str, str], *, merge: bool = True
     ) -> list[WaitingForCause]:
-        """Group the jobs of `entities` by cause, the most frequent first. One of equal jobs is diagnosed.
+        """Group waiting jobs by cause, the most frequent first. Identical jobs share one diagnosis.
 
-        With `merge`, unlike jobs are put together if their causes have the same code and resource.
+        With `merge`, different jobs also share a group if their causes have the same code and resource.
         """
         alike: dict[Hashable, dict[str, str]] = {}
         seen: set[Hashable] = set()

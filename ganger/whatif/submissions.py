@@ -26,7 +26,7 @@ from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import (
-    consider_extender_and_autoscaler,
+    adjust_for_extender_or_scale_up,
     job_assumption_sentences,
     may_fit_across_flavors,
     unchecked_job_clauses,
@@ -43,9 +43,10 @@ _STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 
 
 class KueueAdmissionDecision(NamedTuple):
-    """Kueue's decision on whether a job may have Pods, or a `doubt`. `placings`: it was just admitted.
+    """Whether Kueue admits a job; `doubt` is the reason if that is unknown.
 
-    The job then makes Pods of `roles`, and `needed` of its Pods must get a node.
+    A newly admitted job has `placings` (what its flavors add to Pods), the `roles` of the Pods to create, and
+    the number of Pods `needed` on nodes.
     """
 
     admits: bool
@@ -56,9 +57,9 @@ class KueueAdmissionDecision(NamedTuple):
 
 
 class Submission(NamedTuple):
-    """A job after its controller has acted: what the checks found before, and how many Pods must be bound.
+    """A submitted job after its controller was simulated: its findings, and how many Pods need nodes.
 
-    `blocked` is the job with its Pods, if Volcano or KAI gates them. The fork then lacks them.
+    If Volcano or KAI gates the job, its Pods are not in the fork, but only in the Case `blocked`.
     """
 
     ref: Ref
@@ -74,7 +75,7 @@ class Submission(NamedTuple):
         return self.is_queued or self.blocked is not None or _blocks_pod_creation(self.findings)
 
     def case_for_fork(self, fork: Fork) -> Case | None:
-        """The job in `fork`, or else with its `blocked` Pods. None for a single Pod that was refused."""
+        """Return the Case to diagnose: `blocked` if set, else from the fork; None for a refused Pod."""
         if self.blocked is not None:
             return self.blocked
         return (
@@ -83,7 +84,7 @@ class Submission(NamedTuple):
             else case_in_fork(fork, self.ref)
         )
 
-    def _is_placed_and_findings(self, case: Case) -> tuple[bool, Sequence[Finding]]:
+    def _placement_result(self, case: Case) -> tuple[bool, Sequence[Finding]]:
         """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
         placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
@@ -106,9 +107,9 @@ class Submission(NamedTuple):
     def final_result(self, fork: Fork) -> SubmittedJob:
         """Return whether the job starts, and its findings, at the end of `fork`."""
         case = None if self.is_blocked_before_scheduling else self.case_for_fork(fork)
-        is_placed, findings = (False, self.findings) if case is None else self._is_placed_and_findings(case)
+        is_placed, findings = (False, self.findings) if case is None else self._placement_result(case)
         findings, more = (
-            consider_extender_and_autoscaler(at, findings) if (at := case or self.blocked) else (findings, "")
+            adjust_for_extender_or_scale_up(at, findings) if (at := case or self.blocked) else (findings, "")
         )
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
@@ -133,7 +134,7 @@ class Submission(NamedTuple):
 def submit_changed_jobs(
     without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
 ) -> list[Submission]:
-    """Simulate the controller of each job in `outcomes`, in order, unless Kueue has `queued` the job."""
+    """Simulate the controller of each applied job, in order, reusing any Submission in `queued`."""
     jobs = job_manifests_among(outcomes)
     return [queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref]) for ref in jobs]
 
@@ -150,7 +151,7 @@ def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping
 def resubmit_blocked_jobs(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
 ) -> Iterator[Submission]:
-    """Submit again the other jobs that could not create Pods, if `outcomes` may change or free a quota."""
+    """Resubmit existing jobs that could not create Pods, where the change may have freed quota."""
     readers = readers_in(changed.state)
     read = [
         each
@@ -184,9 +185,9 @@ def submit_job(
     *,
     written: Mapping[str, Any] | None = None,
 ) -> Submission:
-    """Simulate a job's controller: create its Pods in `fork`, unless a check or Kueue's `queue` refuses.
+    """Create a job's Pods in the fork as its controller would, unless a check or Kueue blocks it.
 
-    `written` is the job as its user wrote it.
+    `written` is the user's untrimmed manifest.
     """
     case = with_case_before_change(without, case_in_fork(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
@@ -206,7 +207,7 @@ def submit_job(
         return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
     if _blocks_pod_creation(findings):
         return Submission(ref, findings, needed, "", assumed=assumed)
-    roles = _with_template_metadata(roles, written, job.parts[0].reader if job.parts else None)
+    roles = _restore_template_metadata(roles, written, job.parts[0].reader if job.parts else None)
     created = simulate_job_controller(case, written, roles, needed, queue.placings if queue else None)
     if created.events:
         with preserve_ownership_index(fork.state, case.makers, created.events):
@@ -223,10 +224,10 @@ def submit_job(
     )
 
 
-def _with_template_metadata(
+def _restore_template_metadata(
     roles: Sequence[PodRole], written: Mapping[str, Any] | None, reader: JobReader | None
 ) -> Sequence[PodRole]:
-    """Return `roles` with the metadata as `written`. A log drops annotations that can name a Queue."""
+    """Return `roles` with the user's Pod template metadata, since the log drops queue annotations."""
     if written is None or reader is None:
         return roles
     whole = {each.name.lower(): each.template for each in read_job_facts(reader, written).roles}

@@ -62,7 +62,11 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         return self.not_judged or next(causes, "")
 
     def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":
-        """Add the server's warnings. An unchecked job, or a start with any unchecked object, is unknown."""
+        """Return the job with the warnings of the API server's dry run.
+
+        It becomes "cannot tell" if the server did not check it, or if it would start but another object is
+        unchecked.
+        """
         own = (why for name, why in dry_run.unchecked.items() if self.subject == name)
         others = (f"{name} is not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
         job = replace(self, warnings=(*self.warnings, *dry_run.warnings.get(self.subject, ())))
@@ -71,7 +75,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         return job
 
     def with_deadline_exceeded(self) -> "SubmittedJob":
-        """Return the job as "cannot tell" if it only lacks nodes, for a simulation that was cut short."""
+        """Return the job after a timed-out simulation: "cannot tell" if only scheduling blocks it."""
         stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
         if self.starts is not False or stages - {Stage.SCHEDULING}:
             return self

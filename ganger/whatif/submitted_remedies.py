@@ -21,7 +21,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import assume_extender_resources, consider_extender_and_autoscaler
+from ganger.whatif.unchecked import adjust_for_extender_or_scale_up, with_ample_extender_resources
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
@@ -37,13 +37,13 @@ _RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them) agai
 def with_remedies(
     job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
 ) -> SubmittedJob:
-    """Return `job`, which `case` is about, with the remedies that would start it.
+    """Return the submitted job with the remedies that would start it.
 
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.with_foreign_pods_queued()
-    limits = consider_extender_and_autoscaler(case, findings_of(case))[0]
-    case = assume_extender_resources(case)
+    limits = adjust_for_extender_or_scale_up(case, findings_of(case))[0]
+    case = with_ample_extender_resources(case)
     search = findings_with_remedies(case, SearchBudget(None, late))
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in search.remedies if each not in remedies]
@@ -66,7 +66,7 @@ def with_remedies(
 def _remedies_ignoring_bound_pods(
     case: Case, known_kinds: Collection[str], late: Callable[[], bool]
 ) -> list[Remedy]:
-    """Return further changes of a new job. The search spares bound Pods, but these exist only in the fork."""
+    """Return extra remedies for a new job, found as if the fork had not yet created any of its Pods."""
     if not case.job.bound:
         return []
     gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
@@ -81,7 +81,7 @@ def _remedies_ignoring_bound_pods(
 
 
 def _with_reworded_main_finding(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
-    """Return the findings of `job`, with the words of `why` for the `main` one."""
+    """Return the job's findings, the first replaced by the wording of `main` if their codes match."""
     if not job.findings or job.findings[0].code != main.code:
         return job.findings
     first, *others = job.findings
@@ -97,7 +97,7 @@ def _fork_only_objects(job: JobView, before: State) -> Iterator[Ref]:
 
 
 def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, fork_only: Collection[Ref]) -> Remedy:
-    """Return `remedy` without the lost Pods and the recreation of objects that exist only in the fork."""
+    """Reword a remedy for a job that does not exist yet: nothing is recreated, and it loses no Pods."""
     loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in fork_only)
     if not all(Ref.parse(each) in fork_only for each in remedy.subjects):
         return replace(remedy, loses=loses)
@@ -110,7 +110,7 @@ def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, fork_only: Collection[
 
 
 def _commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:
-    """Reword the commands on `absent` objects as manifest edits; None if `remedy` only reads those."""
+    """Reword kubectl commands on unapplied objects as manifest edits; None if nothing is left to do."""
     about = {command: _command_target(shlex.split(command), absent) for command in remedy.commands}
     on_absent = [(shlex.split(command), ref) for command, ref in about.items() if ref is not None]
     if not on_absent:
@@ -130,7 +130,7 @@ def _commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Reme
 
 
 def _command_target(words: Sequence[str], among: Collection[Ref]) -> Ref | None:
-    """The object that a command names, as `KIND NAME` or as `KIND/NAME`."""
+    """Return the object in `among` that a kubectl command names, or None."""
     namespace = words[words.index("-n") + 1] if "-n" in words[:-1] else ""
     names = [part for word in words[2:] for part in word.removeprefix("--from=").split("/", 1)]
     kinds = {name.partition(".")[0] for name in names} | {{"logs": "pod", "uncordon": "node"}.get(words[1])}

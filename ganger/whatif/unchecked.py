@@ -64,7 +64,7 @@ def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> I
 def unchecked_job_clauses(
     case: Case, with_pods: Case, written: Mapping[str, Any] | None, *, is_queued: bool
 ) -> Iterator[str]:
-    """Yield clauses on unchecked things that can block a job. `with_pods` is the job once it has Pods."""
+    """Yield a clause for each possible blocker of the job that the simulation did not check."""
     if not case.job.parts:
         return
     top = case.job.parts[0]
@@ -81,7 +81,7 @@ def unchecked_job_clauses(
 def unchecked_queue_clauses(
     case: Case, written: Mapping[str, Any], of_kueue: str, *, is_queued: bool
 ) -> Iterator[str]:
-    """Yield a clause for each queue that a job names, other than that `of_kueue` and that of its PodGroup."""
+    """Yield a clause for each queue that the job names but whose admission was not simulated."""
     if of_kueue and not is_queued:
         yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {of_kueue}"
     for one in named_queues(written):
@@ -92,7 +92,7 @@ def unchecked_queue_clauses(
 def may_fit_across_flavors(
     case: Case, findings: Iterable[Finding], written: Mapping[str, Any] | None
 ) -> bool:
-    """Return whether a refusal may be wrong, since the checks make one Workload where Kueue makes several."""
+    """Return True if a quota refusal may be wrong, as Kueue can split the job's Pods across flavors."""
     is_in_parts = has_several_workloads(_job_manifest(case), written or _job_manifest(case))
     if not is_in_parts or (case.job.wanted or 0) < 2 or (queued := queued_workload(case)) is None:
         return False
@@ -100,10 +100,8 @@ def may_fit_across_flavors(
     return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
 
 
-def consider_extender_and_autoscaler(
-    case: Case, findings: Sequence[Finding]
-) -> tuple[Sequence[Finding], str]:
-    """Return the adjusted `findings`, and a clause if an extender or autoscaler may end the shortage."""
+def adjust_for_extender_or_scale_up(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
+    """Return updated findings, and a caveat if a scheduler extender or an autoscaler may provide room."""
     state, causes = case.state, [each for each in findings if each.needs_change]
     are_lacks = (
         one.code in _CAPACITY_CODES or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes
@@ -121,7 +119,7 @@ def consider_extender_and_autoscaler(
         return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
     if hidden:  # another lack is the cause
         causes = [
-            each for each in findings_of(assume_extender_resources(case)) if each.needs_change
+            each for each in findings_of(with_ample_extender_resources(case)) if each.needs_change
         ] or causes
         findings = [*causes, *(each for each in findings if not each.needs_change)]
     codes = {each.code for each in causes}
@@ -150,8 +148,8 @@ def consider_extender_and_autoscaler(
     return [*findings, at_limit] if limit else findings, ""
 
 
-def assume_extender_resources(case: Case) -> Case:
-    """Return `case` on nodes that have plenty of what an extender hands out, so that it is not blamed."""
+def with_ample_extender_resources(case: Case) -> Case:
+    """Return `case` with unlimited extender-managed resources on the nodes, so these are no cause."""
     asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
     if case.state.observed is None or not (hidden := extender_resources(case.state, asked)):
         return case

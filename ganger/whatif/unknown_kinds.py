@@ -15,15 +15,15 @@ from ganger.why.trial.editing import read_only_kind_of_manifest
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
 
-def bypasses_apply_conversion(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
-    """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
+def is_passed_to_whatif_unchanged(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
+    """Return True if `whatif` uses the manifest unchanged, while `apply` skips it or converts it to Pods."""
     return _is_known_kind(manifest, readers) or is_job_of_unknown_kind(manifest, readers)
 
 
 def is_job_of_unknown_kind(manifest: dict[str, Any], readers: ReadersByKind = READER_OF) -> bool:
     """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
 
-    The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
+    Only API groups with a dot count as custom, so a misspelt built-in kind is still rejected.
     """
     kind, api_version = manifest.get("kind"), manifest.get("apiVersion")
     if not (isinstance(kind, str) and kind and isinstance(api_version, str)):
@@ -34,8 +34,8 @@ def is_job_of_unknown_kind(manifest: dict[str, Any], readers: ReadersByKind = RE
     return _has_pod_or_resource_fields({name: part for name, part in manifest.items() if name != "status"})
 
 
-def unjudged_results_of_unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
-    """Return a "cannot tell" result for each job of an unknown kind. Raises BadRequest without a name."""
+def results_for_unknown_job_kinds(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
+    """Return "cannot tell" for each job of an unknown kind. Raises BadRequest if one has no name."""
     readers = readers_after_apply(state, manifests)
     return [
         SubmittedJob(

@@ -26,8 +26,8 @@ from ganger.store.log import EventLog
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
-    job_differences,
-    jobs_by_entity,
+    map_entities_to_jobs,
+    summarize_effects_by_job,
 )
 from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, evictions_by_new_taints
 from ganger.whatif.forking.forks import (
@@ -164,10 +164,10 @@ def whatif(
     With `save`, the changed fork is saved as a stream with that name. Raises Expired for the future,
     StreamNotEmpty, BadRequest for an invalid name, and any error of `change`.
 
-    `nodes` are changed after `change`. That raises NotFound, and BadRequest for a drain that never ends. With
-    `all_waiting`, the cause is looked up for all that still waits, however much that is. `unknown` are the
-    submitted jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the
-    API server reported about the manifests.
+    Node changes are applied last; they raise NotFound for an unknown node, and BadRequest for an endless
+    drain. `all_waiting` lifts the limit on how many waiting jobs are diagnosed. `unknown` are the submitted
+    jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the API server
+    reported about the manifests.
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
@@ -221,7 +221,7 @@ def whatif(
         late=is_past_deadline,
     )
     unaffected = waiting.waiting_subjects_except({each.entity for each in differences})
-    job_of = jobs_by_entity({*compared, *unaffected}, forks)
+    job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -237,9 +237,11 @@ def whatif(
         ),
         admissions=tuple(kueue.workload_outcomes()) if kueue else (),
         still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
-        not_judged=tuple(_unjudged_starts(trackers[1])),
+        not_judged=tuple(_uncertain_starts(trackers[1])),
         unread_pods=_has_unread_namespaces(without.state),
-        jobs=tuple(job_differences(differences, job_of, drained.evicted if drained else (), waiting)),
+        jobs=tuple(
+            summarize_effects_by_job(differences, job_of, drained.evicted if drained else (), waiting)
+        ),
         compared_jobs=len({job_of[each] for each in compared}),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
@@ -282,7 +284,7 @@ def _add_remedies_to_blocked_jobs(
     outcomes: Sequence[RequestOutcome],
     late: Callable[[], bool],
 ) -> Iterator[SubmittedJob]:
-    """Yield `jobs`. Only the first few of those that would not start get remedies."""
+    """Yield all submitted jobs, adding remedies to the first few that would not start."""
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
@@ -302,7 +304,7 @@ def _add_remedies_to_blocked_jobs(
 def _has_unread_namespaces(state: State) -> bool:
     """Return True if the Pods of some namespaces may not have been read.
 
-    A made-up cluster can have a single Namespace. A real one never has, and its objects have times.
+    A hand-written cluster (no creation times) may list only the Namespaces of its Pods and still be complete.
     """
     listed = state.other_objects.get(NAMESPACE.name, {})
     is_made_up = not any(each.created_us for each in listed.values())
@@ -324,7 +326,7 @@ def _run_forks_with_drain(
     late: Callable[[], bool],
     pace: AttemptSchedule | None = None,
 ) -> bool:
-    """Run `forks`, and evict whenever `drain` can go on; False if it got too `late`."""
+    """Run the forks, evicting Pods whenever the drain can proceed; return False on timeout."""
     drain.evict_allowed_pods()
     while run_forks_in_lockstep(
         forks, pace=pace, until=until, is_past_deadline=late, should_stop=drain.can_evict_now
@@ -334,7 +336,7 @@ def _run_forks_with_drain(
     return False
 
 
-def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
+def _uncertain_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
     for entity in sorted(changed.waiting_or_touched_entities()):
         if unread := changed.unread_kinds_for(entity):
             yield UnjudgedStart(entity=entity, unread=unread)
@@ -386,7 +388,7 @@ def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> Comp
 
 
 def _pods_moved_from_logged_node(log: State, again: State, now: int) -> Iterator[MovedPod]:
-    """Yield the Pods on another node than in the log, except those that the log has not tried or deletes."""
+    """Yield the Pods whose node in the replay differs from the log; skips untried and terminating Pods."""
     for key, pod in sorted(log.pods.items()):
         if pod.deletion is not None or log.lane_of(pod, now) is Lane.ACTIVE:
             continue

@@ -9,7 +9,7 @@ Value = TypeVar("Value")
 
 
 class BoundedStore(Generic[Value]):
-    """A thread-safe cache of the `most` values that were put last."""
+    """A thread-safe cache of limited size, which drops the entry that was written longest ago."""
 
     def __init__(self, most: int) -> None:
         self._most = most

@@ -29,7 +29,7 @@ T = TypeVar("T")
 
 
 def server_search_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
-    """Return a budget that ends at `deadline`, when `unwanted`, or after `SEARCH_TIMEOUT_S`."""
+    """Return a search budget that ends after `deadline` seconds, `SEARCH_TIMEOUT_S`, or a cancellation."""
     end = time.monotonic() + SEARCH_TIMEOUT_S
     return search_budget(deadline, lambda: time.monotonic() >= end or unwanted())
 
@@ -45,8 +45,8 @@ class SearchResultCache(Generic[T]):
     ) -> T:
         """Return the cached answer for `key`, or else that of `find`. The key None is never cached.
 
-        `find` gets a function that makes it stop: after `SEARCH_TIMEOUT_S`, or when the answer is `unwanted`.
-        Such an answer is not cached.
+        `find` gets a stop callback, which is True after `SEARCH_TIMEOUT_S` or once `unwanted()` is. An answer
+        cut short by it is not cached.
         """
         if (cached := self._answers.get(key)) is not None:
             self._answers.put(key, cached)
@@ -71,7 +71,7 @@ class HelpQuestion(NamedTuple):
 
 
 class FoundHelp(NamedTuple):
-    """An explanation, and the remedies in it with their edits written out."""
+    """An explanation and its remedies, whose edits are given as complete manifests."""
 
     explanation: Explanation
     remedies: list[Remedy]
@@ -91,10 +91,7 @@ class HelpCache:
         level: int = 1,
         sees: Callable[[str], bool] = always_visible,
     ) -> FoundHelp:
-        """The explanation with what would help.
-
-        The search ends if it is `unwanted`. Raises as `explain_with_remedies`.
-        """
+        """Explain an object and search for remedies, until `unwanted()` is True. Raises as `why` does."""
         kind, key, at = question
         position, now = at or (None, None)
         keeper = _CachedSearch(self._kept, at, unwanted)
@@ -105,7 +102,7 @@ class HelpCache:
 
 
 class _CachedSearch:
-    """The `RemedyCache` of one question. Afterwards, it has the `remedies` of the answer."""
+    """Caches the remedy search for one question, and exposes the results in `remedies`."""
 
     def __init__(
         self, answers: SearchResultCache[RemedyResults], at: Moment | None, unwanted: Callable[[], bool]
@@ -126,7 +123,7 @@ class _CachedSearch:
 
 
 def _with_edits_as_manifests(case: Case, finding: Finding) -> Finding:
-    """`finding` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
+    """Return `finding` with its remedies' edit functions resolved to manifests, to show and cache."""
     return replace(
         finding, remedies=tuple(replace(each, edits=_resolved_edits(case, each)) for each in finding.remedies)
     )

@@ -89,7 +89,7 @@ def why_job(
 def search_budget(
     deadline: float | None, unwanted: Callable[[], bool] = lambda: False
 ) -> SearchBudget | None:
-    """A budget with a `deadline` in seconds, which also ends when it is `unwanted`; None for 0 seconds.
+    """Return a remedy search's budget: `deadline` seconds, or until `unwanted()`; None for 0 seconds.
 
     Without a deadline it is a number of tries, so that the answer is the same on every machine.
     """
@@ -105,7 +105,7 @@ def search_budget(
 def _state_and_time_to_answer(
     cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
 ) -> Iterator[tuple[State, int]]:
-    """The State to answer from, and the time of the question.
+    """Yield the cluster state and the time on which an answer is based.
 
     A quick question about the newest State of a simulated cluster is answered under the cluster's lock. Any
     other question about the newest State gets a fork, so that the lock is free meanwhile.
@@ -156,7 +156,7 @@ def _run_checks(case: Case, budget: _Budget = None) -> Conclusions:
 
 
 def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
-    """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
+    """Run all checks on a job. For a deleted job, first report what blocked it before the deletion."""
     cluster, now = case.cluster, _run_checks(case, budget)
     deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)
     began = None if deleted is None else first_job_deletion_event(cluster.log, case.ref, case.state.position)
@@ -200,7 +200,7 @@ def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: 
 
 
 def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
-    """Explain why an object waited when its deletion began; if it did not, its state at `last`."""
+    """Explain why a now deleted object was waiting; if it was scheduled, report its last state."""
     cluster, record = last.cluster, record_of(last.state, kind.name, key)
     was_never_tried = isinstance(record, Group) and last.deciding_attempt(kind, record) is None
     if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
@@ -218,7 +218,7 @@ def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) 
 
 
 def _resolve_kind_in_log(state: State, kind: Kind, key: str) -> Kind:
-    """The kind of an object in the log. Users call a gang of another system as it is called there."""
+    """Return the kind under which the log stores a gang that the user calls a PodGroup or Workload."""
     if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
         for other in (POD_GROUP, COMPOSITE_POD_GROUP):
             group = state.groups_of_kind(other.name).get(key)

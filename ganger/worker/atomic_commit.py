@@ -34,7 +34,7 @@ class AdmittedRequest(NamedTuple):
 
 
 class CannotFold(Exception):
-    """The events of a request cannot be folded."""
+    """Raised when a request's events cannot be applied to the State."""
 
     def __init__(self, request: int, index: int, error: Exception) -> None:
         super().__init__(request)
@@ -44,12 +44,12 @@ class CannotFold(Exception):
 
 
 class CommittingLog(FoldedLog):
-    """A log with its current State, to which this process appends."""
+    """An event log with its current State, to which this process appends atomically."""
 
     def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
         """Append a decision as one batch, if it is still valid after the events since its snapshot.
 
-        Raises CommitConflict, and appends nothing, if it is not, and StaleEpoch if another worker has taken
+        Raises CommitConflict, appending nothing, if it is outdated, and StaleEpoch if another worker took
         over.
         """
         with self.lock:
@@ -117,8 +117,8 @@ class CommittingLog(FoldedLog):
     ) -> list[Event]:
         """Append what was observed in a real cluster as one batch, which may be empty.
 
-        `listing` means that more of the same list follows, so no snapshot is saved until a batch without it.
-        Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
+        `listing=True` means that more objects of one LIST call follow, which defers snapshots. Raises
+        Unfoldable, and writes nothing, if an event cannot be applied to the State.
         """
         drafts = [encode_event_for_append(payload, actor=OBSERVER) for payload in payloads]
 
@@ -139,7 +139,7 @@ class CommittingLog(FoldedLog):
     def _fold_uncommitted(
         self, decisions: "Iterable[Decision]", epoch: int | None
     ) -> tuple[list[AppendedBatch], list[Event]]:
-        """Fold `decisions` before they are durable, without calling listeners. Returns batches and events."""
+        """Apply decisions to the State before commit, without listeners. Return batches and events."""
         batches: list[AppendedBatch] = []
         events: list[Event] = []
         for decision in decisions:
@@ -212,7 +212,7 @@ class CommittingLog(FoldedLog):
         return events
 
     def _log_after_clock_check(self) -> EventLog:
-        """The log, for appending. Raises ClockWrong if this machine's clock is wrong."""
+        """Return the log to append to, or raise ClockWrong if this machine's clock is skewed."""
         if isinstance(self.clock, SystemClock):
             self.log.store.clock_skew.raise_if_skewed(self.clock.wall, self.clock.steady)
         return self.log

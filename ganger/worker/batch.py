@@ -42,7 +42,7 @@ class RequestOutcome(msgspec.Struct, frozen=True):
 
 
 class Request(msgspec.Struct, Generic[Result], frozen=True):
-    """A request: `admit` makes its changes in a batch. With `dry_run`, the changes are discarded.
+    """A change request. Its callback `admit` writes into a Batch; `dry_run` discards the changes.
 
     With an idempotency key it is carried out once, however often it is made. `user` is the name of the user
     who has signed in to make it.
@@ -55,22 +55,21 @@ class Request(msgspec.Struct, Generic[Result], frozen=True):
 
 
 class Savepoint(msgspec.Struct, frozen=True):
-    """A point in a batch: the number of payloads and the changed objects at that point."""
+    """A point to which a Batch can be rolled back: its event count and its changed objects."""
 
     count: int
     done: dict[tuple[str, str], dict[str, Any] | None]
 
 
 class ObjectRead(msgspec.Struct, frozen=True):
-    """An object as a user reads it, and as it is stored."""
+    """Two views of one object: as the API shows it to a user, and as it is stored."""
 
     shown: Mapping[str, Any]
     stored: Mapping[str, Any]
 
 
 class Batch:
-    """Collects the payloads of one request. Admission reads objects from it: those of the State, with the
-    changes of this batch.
+    """Collects the events of one request. Reads show the State plus the changes made so far.
 
     `manifest_at` reads the manifest at a position of the log; `now` is in microseconds.
     """
@@ -119,12 +118,12 @@ class Batch:
         return [key for key in exists if exists[key]]
 
     def resource_version(self, kind: str, key: str) -> str | None:
-        """The position of the object's last change; None if this batch changed it."""
+        """Return the log position of the object's last change; None if missing or changed in this batch."""
         record = visible_record_of(self._state, kind, key)
         return None if record is None or (kind, key) in self._changed else str(record.revision)
 
     def read(self, kind: str, key: str) -> ObjectRead | None:
-        """The object with the changes of this batch, as read and as stored; None if it does not exist."""
+        """Return an object as shown and as stored, with this batch's changes; None if it is missing."""
         record = visible_record_of(self._state, kind, key)
         if record is None or (kind, key) in self._changed:
             stored = self.get(kind, key)
@@ -192,21 +191,21 @@ class Batch:
 
     def create(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Admit a new object. Raises a Refused if it is not admitted."""
-        return self._add_admitted(
+        return self._add_admitted_object(
             admit.create(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
 
     def replace(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an existing object. Raises a Refused if the change is not admitted."""
-        return self._add_admitted(admit.update(self, manifest, namespace=namespace))
+        return self._add_admitted_object(admit.update(self, manifest, namespace=namespace))
 
     def replace_status(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an object's status. Raises a Refused if the change is not admitted."""
-        return self._add_admitted(admit.update_status(self, manifest, namespace=namespace))
+        return self._add_admitted_object(admit.update_status(self, manifest, namespace=namespace))
 
     def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
-        return self._add_admitted(
+        return self._add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
 
@@ -227,7 +226,7 @@ class Batch:
         )
 
     def delete(self, kind: Kind, key: str, *, grace: int | None = None) -> RequestOutcome:
-        """Delete an object as a user does, with protection and grace period."""
+        """Delete an object as a user would, respecting finalizers and the grace period."""
         return self._add_removal(delete(self, kind, key, now=self.now, grace=grace))
 
     def remove(self, kind: Kind, key: str) -> None:
@@ -235,7 +234,7 @@ class Batch:
         self._add_removal(Removal(kind=kind, key=key, object=None))
 
     def end_pod(self, key: str) -> RequestOutcome:
-        """End a terminating Pod, as the kubelet does."""
+        """Finish the deletion of a terminating Pod, as the kubelet does."""
         return self._add_removal(finish_pod_deletion(self, key))
 
     def set_pod_status(self, key: str, status: dict[str, Any]) -> None:
@@ -261,7 +260,7 @@ class Batch:
             self._record_change(kind, key, manifest)
             self.payloads.append(_added_or_updated_payload(kind, "Updated", key, manifest))
 
-    def _add_admitted(self, admitted: admit.Admitted) -> RequestOutcome:
+    def _add_admitted_object(self, admitted: admit.Admitted) -> RequestOutcome:
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))
@@ -278,7 +277,7 @@ class Batch:
         return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
 
     def _add_removal(self, removal: Removal) -> RequestOutcome:
-        """Add the payloads for a deletion. The object is terminating if `removal` has a manifest, or gone."""
+        """Add the events for a deletion. The object stays terminating if `removal` still has a manifest."""
         kind, key = removal.kind, removal.key
         before = self.get(kind.name, key)
         assert before is not None
@@ -379,7 +378,7 @@ def _pod_group_key(pod: Mapping[str, Any]) -> str | None:
 def _pod_groups_to_apply(
     world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """The PodGroups to apply because the admitted `manifest` is stored."""
+    """Yield the PodGroups to generate when a Pod with a `workloadRef`, or its Workload, is stored."""
     if kind is POD and (named := _workload_ref_names(manifest)) is not None:
         namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
         workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
@@ -395,7 +394,7 @@ def _pod_groups_to_apply(
 
 
 def _templates_by_generated_group(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
-    """The template of each PodGroup that was made of `workload`, by the name of the group."""
+    """Map the name of each PodGroup generated from a Workload to the name of its template."""
     groups = (
         filter(_is_v1alpha1, _objects_in_namespace_of(world, POD_GROUP, workload))
         if _is_v1alpha1(workload)

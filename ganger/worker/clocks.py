@@ -38,7 +38,7 @@ def steady_us() -> int:
 
 
 class SystemClock:
-    """The machine's clock, which continues from any later time that was passed to `advance_to`."""
+    """The machine's clock, except that it never falls behind a time passed to `advance_to`."""
 
     def __init__(self, *, wall: Callable[[], int] = wall_us, steady: Callable[[], int] = steady_us) -> None:
         self.wall = wall
@@ -54,7 +54,7 @@ class SystemClock:
         return max(self.wall(), self.steady() + self._ahead_us)
 
     def pin(self, offset_us: int) -> None:
-        """From now on, be `offset_us` ahead of the steady clock, and ignore jumps of the machine's clock."""
+        """From now on, use the monotonic clock plus `offset_us`, and ignore wall clock jumps."""
         self.offset_us, self._is_pinned = offset_us, True
 
     def advance_to(self, moment: int) -> None:
@@ -74,7 +74,7 @@ class VirtualClock:
         self._now = max(self._now, moment)
 
 
-def earliest_now(clock: Clock) -> int:
+def now_ignoring_forward_jumps(clock: Clock) -> int:
     """Return the current time, without the effect of clock jumps or of events dated in the future."""
     if isinstance(clock, SystemClock):
         return min(clock.wall(), clock.steady() + clock.offset_us)

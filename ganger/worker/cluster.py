@@ -65,9 +65,9 @@ class Cluster(CommittingLog, ObjectViews):
         new_uid: Callable[[], str] = random_uid,
         verify: bool = False,
     ) -> "Cluster":
-        """The cluster `name` of `store`, with the State at the head of its log.
+        """Open the named cluster in a store, with its State at the end of its log.
 
-        With `verify`, the whole chain is checked first. Raises CorruptLog with the position.
+        With `verify`, the log's hash chain is checked first. Raises CorruptLog with the position.
         """
         from ganger.store.verify import verify_log as verify_chain
 

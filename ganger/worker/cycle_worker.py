@@ -39,7 +39,7 @@ _SPARE_STEPS: Final = 10_000
 
 
 class Schedulable(Protocol):
-    """A State that can be decided on and changed. `Cluster` documents each member."""
+    """The part of `Cluster` that the scheduler needs: read the State, and commit changes."""
 
     clock: Clock
     lock: FairLock
@@ -69,9 +69,9 @@ class Schedulable(Protocol):
 
 
 class Limits(NamedTuple):
-    """A run of decisions ends after so many decisions, events or seconds.
+    """The most scheduling decisions, events and seconds for one transaction.
 
-    With 0 decisions, only nodes and controllers act.
+    With 0 decisions, nothing is scheduled: only kubelets and controllers act.
     """
 
     decisions: int = 64
@@ -87,10 +87,10 @@ SERVER_LIMITS: Final = Limits(seconds=0.05)
 
 
 class Decider:
-    """Decides for a cluster and commits, be it simulated or real. The caller owns the cluster's lock.
+    """Makes and commits scheduling decisions for a simulated or real cluster, under the caller's lock.
 
-    `epoch` fences the commits (None if no other decider can exist). `limits` are those of a run of decisions.
-    `timed` is called for each attempt with the seconds from the decision to the commit.
+    `epoch` is the fencing token for commits (None if no other decider can exist). `limits` cap one
+    transaction. The callback `timed` gets each attempt, and the seconds from its decision to its commit.
     """
 
     def __init__(
@@ -128,20 +128,20 @@ class Decider:
             return False
         if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.has_several_due:
             self._one_by_one = max(self._one_by_one - 1, 0)
-            self._commit(first, began)
+            self._commit_one_decision(first, began)
             return True
         run = _DecisionRun(self.cluster, first, began, self.limits)
         try:
             self.cluster.commit_run(run, epoch=self.epoch)
         except PositionConflict:
             self._one_by_one = CONFLICT_COOLDOWN
-            self._commit(first, began)
+            self._commit_one_decision(first, began)
         else:
             self.behind = not run.exhausted
             self._report_latencies(run.made)
         return True
 
-    def _commit(self, decision: Decision, began: float) -> None:
+    def _commit_one_decision(self, decision: Decision, began: float) -> None:
         try:
             self.cluster.commit(decision, epoch=self.epoch)
         except CommitConflict:
@@ -182,7 +182,7 @@ class Worker(Decider):
         self.cluster.unlisten(self._on_events)
 
     def step(self) -> bool:
-        """Do the next step that is due; False if there was none."""
+        """Run the next due kubelet, controller or scheduler step; return False if none was due."""
         with self.cluster.lock:
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
@@ -199,11 +199,11 @@ class Worker(Decider):
                 pass
 
     def next_due(self) -> int | None:
-        """The next moment at which something is due without a new event; 0: at once; None: never."""
+        """Return when the next step is due if no new event comes; 0 means now, and None never."""
         return earliest_time(self.next_progress_time(), next_bind_deadline(self.cluster.state))
 
     def next_progress_time(self) -> int | None:
-        """`next_due` without the timeouts of assumed Pods. Those repeat for ever if a volume never comes."""
+        """Return when the next step is due, ignoring binding timeouts, which can repeat for ever."""
         if self.cluster.is_observed:
             return None
         if self._controllers.has_work:
@@ -223,7 +223,7 @@ class Worker(Decider):
             clock.advance_to(due)
 
     def settle(self, clock: VirtualClock) -> None:
-        """Move the clock from one step to the next until nothing more is due but timeouts.
+        """Advance the virtual clock and run steps until only binding timeouts remain.
 
         Raises Livelock if the steps do not end.
         """
@@ -301,7 +301,7 @@ class Worker(Decider):
         return True
 
     def _log_stuck_pods(self) -> bool:
-        """Log the Pods that are stuck by now; False if there was none."""
+        """Append an event for each Pod that is newly stuck terminating; False if there was none."""
         if not (stuck := new_stuck_events(self.cluster.state, self.cluster.clock.now())):
             return False
         with suppress(PositionConflict):
@@ -323,10 +323,10 @@ def _pod_gc_of(cluster: Schedulable) -> podgc.PodGC | None:
 
 
 class _DecisionRun:
-    """Decisions for the entities that are due, each based on the State after the ones before. `made` has them
-    with the moments at which they were begun. The run is `exhausted` if nothing more is due.
+    """An iterator over the scheduling decisions of one transaction, each made on the updated State.
 
-    It ends after an eviction: a victim without a grace period must end before the next entity is tried.
+    `made` lists the decisions with their start times. `exhausted` is set if nothing more is due. Iteration
+    stops after an eviction, since a victim without a grace period must end before the next decision.
     """
 
     def __init__(self, cluster: Schedulable, first: Decision, began: float, limits: Limits) -> None:

@@ -28,7 +28,7 @@ _HTTP_CODES = {
 
 
 def status_reason(error: GangerError) -> str:
-    """The reason of a Status for `error`: that of the error itself, or the one for its class."""
+    """Return the Kubernetes `Status.reason` for an error, such as `NotFound` or `Conflict`."""
     match error:
         case Refused():
             return error.reason

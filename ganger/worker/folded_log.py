@@ -102,21 +102,18 @@ class FoldedLog:
         return self.state.observed is not None and not self.log.is_fork()
 
     def describe_observed_cluster(self) -> str:
-        """The beginning of an error about a cluster that `is_observed`."""
+        """Return the start of an error message, which says that the cluster is only a recording."""
         by = "`ganger schedule`" if self.state.schedules else "another scheduler"
         return f"cluster {self.log.stream!r} is a record of a cluster that {by} runs"
 
     @property
     def position(self) -> int:
-        """The position of the State. Never waits, even while the State is computed again."""
+        """Return the log position of the State. Never blocks, even while the State is rebuilt."""
         state = self._state
         return self._reload_position if state is None else state.position
 
     def refresh(self) -> list[Event]:
-        """Fold new events of the log, and return them.
-
-        If the store went back, `reload_after_store_rollback`.
-        """
+        """Apply the log's new events to the State, and return them. Reloads if the store was rolled back."""
         with self.lock:
             try:
                 events = list(self._read_events(self.state.position))
@@ -132,7 +129,7 @@ class FoldedLog:
             return events
 
     def reload_after_store_rollback(self) -> None:
-        """If the store went back, drop the State and fold the log that it has now. Raises StoreError.
+        """If the store was rolled back, rebuild the State from the log as it is now. Raises StoreError.
 
         `log` becomes a new object. The old object keeps failing, so that no reader mixes two histories.
         """
@@ -149,7 +146,7 @@ class FoldedLog:
             self.jumps += 1
 
     def refresh_if_empty(self) -> None:
-        """`refresh` if the log was empty so far: its first event says whether the cluster is observed."""
+        """Read new events if none was read yet, since the first shows whether the cluster is observed."""
         if self.position == 0:
             self.refresh()
 
@@ -176,7 +173,7 @@ class FoldedLog:
         return EVENT_READER.decode_event(stored.type, stored.line)
 
     def events_at(self, positions: Collection[int]) -> dict[int, Event]:
-        """The events at those of `positions` that the log has."""
+        """Return the events at these log positions, by position. Missing ones are left out."""
         stored = self.log.events_at_positions(list(positions))
         return {each.position: EVENT_READER.decode_event(each.type, each.line) for each in stored}
 
@@ -238,7 +235,7 @@ class FoldedLog:
 
     def _fold_from_snapshot(self, position: int) -> State:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
-        state = self._snapshot_at(position)
+        state = self._load_snapshot_up_to(position)
         if state.position > position:
             raise before_log_start_error(position, state.position)
         waypoint = position - position % WAYPOINT_EVERY
@@ -249,7 +246,7 @@ class FoldedLog:
             self.past_totals.save_samples(counted)
         return fold(state, self._read_events(state.position, position))
 
-    def _snapshot_at(self, position: int) -> State:
+    def _load_snapshot_up_to(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""
         if self._snapshots is None:
             return first_state(self.log)
@@ -285,17 +282,17 @@ def first_state(log: EventLog) -> State:
 def snapshot_interval(state: State) -> int:
     """The number of events between two snapshots of a cluster of this size.
 
-    What waits in the queue counts twice more, since it takes that much longer to encode.
+    Pending Pods and groups count three times, since they take that much longer to encode.
     """
     size = len(state.pods) + len(state.node_records) + 2 * len(state.queue.entities)
     return SNAPSHOT_EVERY * min(1 + size // SMALL_CLUSTER_SIZE, MAX_SNAPSHOT_FACTOR)
 
 
 def save_missing_snapshots(log: EventLog) -> None:
-    """Save the snapshots after the newest usable one. Raises CorruptLog, Expired and StoreError.
+    """Save State snapshots after the newest usable one. Raises CorruptLog, Expired and StoreError.
 
-    A log has none if it was imported, restored, or written by another version. Commands that only read save
-    none, so each of them would fold the whole log.
+    An imported or restored log, or one from another version, has no snapshots. Read-only commands save none,
+    so each would replay the whole log.
     """
     from ganger.store.snapshots import Snapshots
 

@@ -52,7 +52,7 @@ class Kubelet:
             self.plan_transition(state, key)
 
     def plan_for_events(self, state: State, events: Iterable[Event]) -> None:
-        """Update the plans after `events`, which led to `state`."""
+        """Plan the next start or end of each Pod that these already applied events affect."""
         for event in events:
             payload = event.payload
             pod_of = _POD_OF.get(type(payload))
@@ -75,7 +75,7 @@ class Kubelet:
         return None
 
     def run_due_transitions(self, state: State, batch: Batch, now: int) -> None:
-        """Put into `batch` everything that is due at `now`."""
+        """Write into `batch` all Pod starts and ends that are due at `now`."""
         acted: set[str] = set()
         while (at := self.next_due(state)) is not None and at <= now:
             _, key = heapq.heappop(self._work_queue)
@@ -84,7 +84,7 @@ class Kubelet:
                 _apply_transition(state.pods[key], batch, at)
 
     def plan_transition(self, state: State, key: str) -> None:
-        """Note when the Pod next starts or ends. `plan_for_events` does that for the Pods of events."""
+        """Queue the Pod's next start or end at the time when it is due."""
         at = _next_transition_time(state, key)
         if at is not None:
             heapq.heappush(self._work_queue, (at, key))

@@ -26,9 +26,10 @@ if TYPE_CHECKING:
 
 
 class UnwrittenLog(EventLog):
-    """Observed events in memory. The first use of `store` writes them into the store that `opened` gives.
+    """An in-memory log of observed events, written to a store only when `store` is first used.
 
-    Its head and the events that are looked up have no hash. `read` and `get` give the written events.
+    Until then, its head and events have no hashes. `read` and `get` trigger the write. `opened` opens the
+    store.
     """
 
     def __init__(self, opened: Callable[[], "Store"], stream: str) -> None:
@@ -120,7 +121,7 @@ class UnwrittenLog(EventLog):
 
 
 class ListedCluster(Cluster):
-    """An observed cluster with an UnwrittenLog, and without snapshots. It is filled first, then asked."""
+    """An observed cluster whose log stays in memory, without snapshots. Fill it first, then query it."""
 
     def __init__(self, opened: Callable[[], "Store"], name: str, *, clock: Clock) -> None:
         log = UnwrittenLog(opened, name)
@@ -151,5 +152,5 @@ class ListedCluster(Cluster):
     def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])
 
-    def _snapshot_at(self, position: int) -> State:
+    def _load_snapshot_up_to(self, position: int) -> State:
         return copy_state(self.state) if 0 < position == len(self._events) else State()

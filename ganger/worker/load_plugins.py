@@ -15,7 +15,7 @@ ENTRY_POINT_GROUP: Final = "ganger.plugins"
 
 
 def load_installed_plugin(name: str) -> "Plugin | None":
-    """The plugin of this name that an installed package has; None if none has it.
+    """Load a third-party plugin by its entry point name; None if no installed package has it.
 
     Raises PluginError if it cannot be loaded or is no plugin, or if two packages have one of the name.
     """
@@ -34,7 +34,7 @@ def load_installed_plugin(name: str) -> "Plugin | None":
 
 
 def _instantiate_plugin(plugin: Any, name: str) -> "Plugin":
-    """An instance of the class `plugin`. Raises TypeError if it is no plugin of this name."""
+    """Instantiate a plugin class. Raises TypeError unless it is a valid filter or score with this name."""
     from ganger.domain.nodes.plugins.plugin import NodeFilter
     from ganger.domain.nodes.plugins.score_plugin import NodeScore
 

@@ -23,7 +23,7 @@ Record = Pod | Group | NodeRecord | StoredObject
 
 
 class SystemClass(msgspec.Struct, frozen=True):
-    """A PriorityClass that every cluster has. The log has only changes of it."""
+    """A built-in PriorityClass, such as system-node-critical. It is in the log only if it was changed."""
 
     key: str
     revision: ClassVar[int] = 1
@@ -52,7 +52,7 @@ Visible = Record | SystemClass
 
 
 class ObjectViews(FoldedLog):
-    """A FoldedLog that shows its objects, with the manifests that it reads from its events."""
+    """A FoldedLog that returns its objects as the Kubernetes API would show them."""
 
     def count(self, kind: Kind) -> int:
         """Count the objects of a kind. Never blocks; 0 while the State is computed again."""
@@ -88,7 +88,7 @@ class ObjectViews(FoldedLog):
         )
 
     def record_as_of(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
-        """`record` as it appears in `state` at `now`; by default, in the current State and time."""
+        """Return the record with a Pod's time-dependent condition as of `now` (default: the State's time)."""
         if now is None:
             now = self.clock.now() if state is None else state.at
         return with_time_based_condition(self.state if state is None else state, record, now)
@@ -101,9 +101,7 @@ class ObjectViews(FoldedLog):
         state: State | None = None,
         now: int | None = None,
     ) -> list[dict[str, Any]]:
-        """All objects of a kind as Kubernetes shows them, by namespace and name; `now` as for
-        `get_object`.
-        """
+        """Return all objects of a kind as Kubernetes shows them, now or in a past State, sorted by key."""
         then = self.state if state is None else state
         records = visible_records_of(then, kind.name)
         wanted = [
@@ -201,7 +199,7 @@ def with_time_based_condition(state: State, record: Visible, now: int) -> Visibl
 
 
 def as_admission_object(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """The object as admission sees it: with its node and its deletion."""
+    """Return the stored manifest plus its current nodeName, phase and deletionTimestamp, for admission."""
     if isinstance(record, StoredObject) and record.body:
         manifest = record.current_manifest()
     metadata = dict(manifest["metadata"])

@@ -35,7 +35,7 @@ _decode = msgspec.json.Decoder(Totals).decode
 
 
 class TotalsBetween(NamedTuple):
-    """The totals between the event at `position` and the next one; times are in microseconds."""
+    """The cluster's totals between one log event and the next; times are in microseconds."""
 
     position: int
     at: int
@@ -46,9 +46,10 @@ class TotalsBetween(NamedTuple):
 def sample_while_folding(
     state: State, events: Iterable[Event], counted: list[TotalsBetween], *, last: int = 0
 ) -> Iterator[Event]:
-    """Yield `events` to be folded into `state` one by one, and append its totals to `counted`.
+    """Yield events for the caller to apply to `state`, appending samples of its totals to `counted`.
 
-    It is counted where a round time passes between two events, but not soon after position `last`.
+    A sample is taken when a multiple of SAMPLE_INTERVAL_US passes, unless too few events followed the
+    previous sample, whose position is `last`.
     """
     due = _next_sample_time(state.at)
     for event in events:
@@ -61,12 +62,12 @@ def sample_while_folding(
 
 
 def _next_sample_time(at: int) -> int:
-    """The first round time that is not before `at`."""
+    """Round a time up to a multiple of SAMPLE_INTERVAL_US."""
     return -(-at // SAMPLE_INTERVAL_US) * SAMPLE_INTERVAL_US
 
 
 class PastTotals:
-    """The totals of the past of a log. Without `samples`, none are stored."""
+    """Samples a cluster's totals over time for charts. Without a sample cache, it stores nothing."""
 
     def __init__(self, samples: "TimelineSampleCache | None") -> None:
         self._samples = samples
@@ -74,26 +75,24 @@ class PastTotals:
         self._last = 0
 
     def sample_during_fold(self, state: State, events: Iterable[Event]) -> Iterable[Event]:
-        """Pass on `events` to be folded into the current `state`, and sample its totals for
-        `save_pending`.
-        """
+        """Pass events through while sampling the State's totals. `save_pending` stores the samples."""
         if self._samples is None:
             return events
         return sample_while_folding(state, events, self._new, last=self._last)
 
     def save_pending(self) -> None:
-        """Store what was counted, since the events after it are durable now."""
+        """Store the pending samples. Call it once their events are committed."""
         if self._new:
             self._last = self._new[-1].position
             self.save_samples(self._new)
             self._new.clear()
 
     def drop_pending(self) -> None:
-        """Forget what was counted and not saved, since its events may never be durable."""
+        """Discard the unsaved samples, since their events may never be committed."""
         self._new.clear()
 
     def save_samples(self, counted: Iterable[TotalsBetween]) -> None:
-        """Save totals for the next time, unless the store cannot be written."""
+        """Write samples to the cache, ignoring store errors."""
         if self._samples is None:
             return
         try:

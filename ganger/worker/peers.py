@@ -37,17 +37,15 @@ def machine_id() -> str | None:
 
 
 def has_local_process_ended(name: str) -> bool:
-    """Whether the process with this `new_process_name` ran on this machine and has ended; False if
-    unknown.
-    """
+    """Return True if the named process ran on this machine and has exited; False if that is unknown."""
     place, _, process = name.rpartition("/")[0].rpartition("/")
     here = machine_id()
     if here is None or place.rpartition("/")[2] != here or not process.isdecimal():
         return False
-    return not (_exists_by_signal(int(process)) or Path(f"/proc/{process}").exists())
+    return not (_pid_exists_by_signal(int(process)) or Path(f"/proc/{process}").exists())
 
 
-def _exists_by_signal(process: int) -> bool:
+def _pid_exists_by_signal(process: int) -> bool:
     """Whether the process exists, tested with a signal that does nothing.
 
     /proc may hide the processes of other users, and a sandbox may block signals. So both are tried.
@@ -62,14 +60,14 @@ def _exists_by_signal(process: int) -> bool:
 
 
 class Peers:
-    """The heartbeats of other processes, with the times of the clock `steady` (seconds) when they changed."""
+    """Detects that other processes have ended, by tracking when their heartbeats last changed."""
 
     def __init__(self, steady: Callable[[], float] = time.monotonic) -> None:
         self._steady = steady
         self._seen: dict[str, tuple[int | None, float]] = {}
 
     def has_process_ended(self, name: str, beat: int | None, ttl_s: float = TTL_S) -> bool:
-        """Whether the process `name`, whose heartbeat is now `beat`, has ended."""
+        """Return True if the process has exited, or its heartbeat has not changed for `ttl_s` seconds."""
         if has_local_process_ended(name):
             return True
         now = self._steady()

@@ -20,7 +20,7 @@ QUARANTINE = 40 * SECOND
 
 
 class PodGC:
-    """The controller for one cluster, whose `log` says which events were imported."""
+    """A simulated Pod garbage collector, which deletes the Pods of deleted nodes after a delay."""
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
@@ -33,8 +33,7 @@ class PodGC:
         return min((since.at + QUARANTINE for since in gone.values()), default=None)
 
     def delete_pods_of_next_node(self, state: State, batch: Batch) -> int:
-        """Put into `batch` the end of all Pods on the node that is due first; return the event that deleted
-        the node."""
+        """Delete the Pods of the longest-missing node; return the log position of the node's deletion."""
         node, since = min(self._missing_nodes(state).items(), key=lambda each: (each[1].at, each[0]))
         for pod in [each for each in state.pods.values() if each.node == node and not each.terminal]:
             if pod.has_finalizers:

@@ -85,12 +85,11 @@ class _ClusterWork:
 
 
 class Pool:
-    """Works on all clusters of `store` that are not settled, or on `only` one, from `start` to `stop`.
+    """A thread pool that runs the workers of all clusters in a store that have work, or of just one.
 
-    `open_worker` creates the worker of a cluster when it is first needed, and again after an error. `paused`
-    has, by cluster, the errors after which the worker tries again. `ended` has the errors that a retry cannot
-    fix, whose types are in `final`. `on_rest` is called when nothing is due in a cluster, with the time of
-    the next step or None. `on_end` is called when a worker has stopped for good.
+    `open_worker` creates a cluster's worker on first use, and again after an error. `paused` maps clusters to
+    errors that will be retried, and `ended` to fatal errors, whose types `final` lists. `on_rest` is called
+    when a cluster is idle, with the time of its next step or None. `on_end` is called after a fatal error.
     """
 
     def __init__(
@@ -154,7 +153,7 @@ class Pool:
             log.warning("leases could not be released, so other processes must wait for them: %s", error)
 
     def process_next_item(self, *, wait: bool = False) -> bool:
-        """Do the next item of the work queue. False if none is due; with `wait`, when the pool stops."""
+        """Process one work queue item. Return False if none is due or, with `wait`, once the pool stops."""
         name = self._work_queue.take(wait=wait)
         if name is None:
             return False
@@ -196,7 +195,7 @@ class Pool:
                 missed = False
 
     def _enqueue_on_append(self, stream: str, position: int) -> None:
-        """Plan the work on `stream`, which has grown to `position`. Called by the store's change feed."""
+        """Enqueue a cluster whose log has grown to `position`. Called by the store's change feed."""
         if self._only not in (None, stream) or any(
             stream in each for each in (self._elsewhere, self.paused, self.ended)
         ):
@@ -210,7 +209,7 @@ class Pool:
     # Which clusters to work on
 
     def _enqueue_unsettled_clusters(self) -> float:
-        """Plan the clusters that need work and have no worker; return the seconds until the next search."""
+        """Enqueue clusters that have work but no worker; return the seconds until the next search."""
         if self._only is None:
             self._release_settled_leases()
         elsewhere = set()
@@ -221,7 +220,7 @@ class Pool:
             job = self._jobs.get(name)
             # The lease belongs to this process, or it is free or abandoned, or a running process has it.
             if job is not None and job.lease is not None and job.lease.epoch >= status.epoch:
-                self._replan_cluster(name, job, status)
+                self._requeue_leased_cluster(name, job, status)
             elif status.holder in (None, self.name) or self._peers.has_process_ended(
                 status.holder, status.beat
             ):
@@ -236,8 +235,8 @@ class Pool:
             self._work_queue.add_after(self._only)
         return SEARCH_INTERVAL_S
 
-    def _replan_cluster(self, name: str, job: _ClusterWork, found: LeaseStatus) -> None:
-        """Plan a cluster of this process again, since the machine's date may have been changed."""
+    def _requeue_leased_cluster(self, name: str, job: _ClusterWork, found: LeaseStatus) -> None:
+        """Requeue a cluster that this process has leased, since the wall clock may have been changed."""
         if found.position != job.position:  # it is lower if the store went back
             self._work_queue.add_after(name)
         elif (wait_s := job.seconds_until_due()) is not None:
@@ -249,13 +248,13 @@ class Pool:
         settled = {
             name: job
             for name, job in list(self._jobs.items())
-            if self._can_be_released(job) and self._work_queue.claim(name)
+            if self._can_release_lease(job) and self._work_queue.claim(name)
         }
         try:
             positions = {
                 job.lease: job.position
                 for job in settled.values()
-                if self._can_be_released(job) and job.lease
+                if self._can_release_lease(job) and job.lease
             }
             release(self._store, positions)
             for job in settled.values():
@@ -265,7 +264,7 @@ class Pool:
             for name in settled:
                 self._work_queue.done(name)
 
-    def _can_be_released(self, job: _ClusterWork) -> bool:
+    def _can_release_lease(self, job: _ClusterWork) -> bool:
         return (
             job.lease is not None and job.settled_s is not None and self._steady() - job.settled_s >= LINGER_S
         )
@@ -273,10 +272,7 @@ class Pool:
     # Working on one cluster
 
     def _step_cluster(self, name: str) -> float | None:
-        """Do one step in a cluster.
-
-        Returns the seconds after which `process_next_item` should plan it again, or None.
-        """
+        """Run one worker step in a cluster; return the seconds until it is due again, or None."""
         job = self._jobs.setdefault(name, _ClusterWork())
         lease = job.lease = self._ensure_lease(name, job)
         if lease is None:
@@ -307,7 +303,7 @@ class Pool:
         return None
 
     def _record_idle_cluster(self, job: _ClusterWork, worker: Worker) -> float | None:
-        """Update the job of a cluster in which nothing is due; return the seconds until something is."""
+        """Record that a cluster has nothing due; return the seconds until its next step, or None."""
         with worker.cluster.lock:
             state = worker.cluster.state
             job.position, job.due = state.position, worker.next_due()
@@ -336,7 +332,7 @@ class Pool:
         self._release_lease(name)
 
     def _clear_backoff(self, name: str) -> None:
-        """Log that the worker continues, if it had paused."""
+        """Reset a paused cluster's backoff after a success, and log that its worker continues."""
         if self.paused.pop(name, None) is not None:
             del self._backoff_s[name]
             log.warning("%s continues", describe_worker(name))
@@ -363,7 +359,7 @@ class Pool:
 
 
 def describe_worker(name: str) -> str:
-    """Return the words for `name`, a key of `Pool.paused` and `Pool.ended`, in messages."""
+    """Return a worker's name for messages, such as `the scheduler of cluster 'a'`."""
     return (
         "the search for clusters to schedule"
         if name == _SEARCH_ITEM
@@ -378,10 +374,10 @@ Item = TypeVar("Item", bound=Hashable)
 
 
 class WorkQueue(Generic[Item]):
-    """Items, each due at a time on the clock `steady` (seconds).
+    """A thread-safe queue of delayed items, each of which only one thread processes at a time.
 
-    The item that is due first is taken first. A new plan goes behind everything that is already due, so an
-    item that is planned again and again does not delay the others.
+    Items are taken in order of due time. A requeued item goes behind all that are already due, so it cannot
+    starve them.
     """
 
     def __init__(self, steady: Callable[[], float] = time.monotonic) -> None:
@@ -395,7 +391,7 @@ class WorkQueue(Generic[Item]):
         self._closed = False
 
     def add_after(self, item: Item, delay_s: float = 0.0) -> None:
-        """Plan `item` for `delay_s` seconds from now, unless it is already planned for an earlier time."""
+        """Enqueue an item after `delay_s` seconds, unless it is already due earlier."""
         due = self._steady() + delay_s
         with self._changed:
             due = max(due, self._postponed.get(item, due))
@@ -405,7 +401,7 @@ class WorkQueue(Generic[Item]):
                     self._push(item)
 
     def postpone(self, item: Item, delay_s: float) -> None:
-        """Plan `item`, which the caller has taken, for `delay_s` seconds from now and not earlier."""
+        """Requeue an item that the caller has taken, due in `delay_s` seconds and no earlier."""
         with self._changed:
             self._postponed[item] = self._due[item] = self._steady() + delay_s
 

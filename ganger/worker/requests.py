@@ -35,7 +35,7 @@ class RequestBatcher:
     """Accepts requests to `cluster` from any thread. `close` waits until all are answered.
 
     While one transaction is committed, the next requests are collected. A caller gets its answer after the
-    commit. `threads` serve many clusters in turn, one transaction at a time.
+    commit. The executor is shared by many clusters, which take turns by transaction.
     """
 
     def __init__(self, cluster: Cluster, threads: Executor) -> None:
@@ -54,8 +54,11 @@ class RequestBatcher:
         dry_run: bool = False,
         user: str | None = None,
     ) -> Future[RequestReply]:
-        """Call `admit` with a batch of the cluster. `about` names the object: two requests about the same
-        object are never committed together, since the second must see the version that the first created."""
+        """Queue a request, whose callback `admit` writes its changes, and return a Future for the reply.
+
+        `about` names the object. Two requests for one object never share a transaction, since the second must
+        see the version that the first created.
+        """
         pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future())
         with self._changed:
             if self._closed:
@@ -114,7 +117,7 @@ class RequestBatcher:
     def _build_reply(
         self, pending: _PendingRequest, result: RequestOutcome | Exception
     ) -> RequestReply | Exception:
-        """The answer to one request. An error here does not affect other requests."""
+        """Build the reply to one request. An error is returned, not raised, to spare other requests."""
         if isinstance(result, Exception):
             return result
         try:

@@ -13,9 +13,9 @@ from ganger.store.rows import RowsToWrite, StreamRow
 
 
 class DiskUsage(msgspec.Struct, frozen=True):
-    """Bytes on disk: all, those that new rows can use, and those of each table with its indexes.
+    """The size of a store in bytes: in total, free for reuse, and per table including its indexes.
 
-    What the database does not report is None, or is left out of `tables`.
+    A size that the database does not report is None, or is left out of `tables`.
     """
 
     total: int
@@ -26,9 +26,9 @@ class DiskUsage(msgspec.Struct, frozen=True):
 class Backend(Protocol):
     """The operations that SQLite and PostgreSQL implement differently. Callers begin the transactions.
 
-    `reader` is `engine` for transactions that see one state of the database, `writer` for those that write.
-    `write_if_head_unchanged` takes up to `unlocked_limit` events, 0 where it saves nothing. `clock` selects
-    the time in microseconds; None if the database runs on this machine's clock.
+    `reader` is the engine for snapshot reads, `writer` the one for writes. `unlocked_limit` is the most
+    events that `write_if_head_unchanged` accepts; 0 if it is unsupported. `clock` is the SQL query for the
+    database's time in microseconds; None if the database uses the local clock.
     """
 
     engine: Engine
@@ -40,7 +40,7 @@ class Backend(Protocol):
     def close(self) -> None: ...
 
     def write_transaction(self) -> AbstractContextManager[Connection]:
-        """Begin a transaction of `writer` when it is this thread's turn."""
+        """Begin a write transaction, waiting for earlier threads if necessary."""
         ...
 
     def listen_for_appends(self) -> ChangeConnection:
@@ -62,7 +62,7 @@ class Backend(Protocol):
         ...
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write `rows` in one round trip, without a lock; False if the head is no longer `rows.before`."""
+        """Write the rows in one round trip, without a lock; False if the stream has changed meanwhile."""
         ...
 
     def disk_usage(self, connection: Connection) -> DiskUsage:
@@ -70,5 +70,5 @@ class Backend(Protocol):
         ...
 
     def translate_error(self, error: Exception, where: str) -> StoreError:
-        """Convert an error of SQLAlchemy or the driver to a StoreError about the store at `where`."""
+        """Convert a SQLAlchemy or driver error to a StoreError that names the store's location."""
         ...

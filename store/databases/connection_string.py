@@ -63,7 +63,7 @@ def _parse_conninfo(conninfo: str) -> dict[str, str]:
 
 
 def _build_url(parameters: dict[str, str]) -> URL:
-    """Build the URL. Raises ValueError if a parameter contains what was meant for another."""
+    """Build a SQLAlchemy URL from libpq parameters. Raises ValueError if a value looks misparsed."""
     password = parameters.pop("password", None)
     hosts, ports = parameters.get("host", "").split(","), parameters.get("port", "")
     if (

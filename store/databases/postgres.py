@@ -313,10 +313,10 @@ class PostgreSQL:
     def _set_up_connection(
         self, connection: psycopg.Connection, record: ConnectionPoolEntry | None = None
     ) -> None:
-        """Apply ganger's session settings and advisory lock to a new connection, unless it is pooled.
+        """Apply ganger's session settings and advisory lock to a new connection, unless behind a pooler.
 
-        A pooler such as PgBouncer shares sessions among its clients, so nothing may stay in one: no prepared
-        statement, setting or lock. It shows itself by a process id that is not the session's.
+        A pooler such as PgBouncer shares sessions among its clients, so no prepared statement, setting or
+        lock may stay in a session. A pooler is detected by a process id that differs from the session's.
         """
         autocommit, connection.autocommit = connection.autocommit, True
         pooled = connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,)
@@ -356,7 +356,7 @@ def _check_encoding(connection: psycopg.Connection, _record: object) -> None:
 def _invalidate_pool_if_closed(connection: psycopg.Connection, _record: object, _proxy: object) -> None:
     """Replace the connections of the pool if the server has closed this one since it was last used.
 
-    An idle connection can be read only if the server has closed it.
+    The socket of an idle connection becomes readable only when the server closes it.
     """
     if connection.closed or wait_until_readable([connection.fileno()], 0):
         raise InvalidatePoolError
@@ -372,7 +372,7 @@ def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | 
 
 
 def _write_in_one_statement(connection: Connection, rows: RowsToWrite) -> bool:
-    """Move the head and add everything in one statement; False, and nothing added, if the head has moved."""
+    """Insert the rows and advance the stream's head in one statement; False if the head had changed."""
     parameters = [
         *_head_update_sql_parameters(rows),
         *_rows_to_columns(rows.objects, 3),

@@ -92,7 +92,7 @@ _MAYBE_DISK_FULL = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
 
 
 class WriteQueue:
-    """Lets threads write in the order in which they came."""
+    """A first-come, first-served queue for the threads that write to one SQLite file."""
 
     def __init__(self) -> None:
         self._lock = FairLock()
@@ -125,7 +125,7 @@ _queues_lock = threading.Lock()
 
 
 def _write_queue_of(file: str) -> WriteQueue:
-    """Return this process's queue for `file`, which it may have opened several times."""
+    """Return the write queue that all of this process's connections to an SQLite file share."""
     with _queues_lock:
         return _queues.setdefault((os.getpid(), os.path.realpath(file)), WriteQueue())
 
@@ -136,7 +136,7 @@ def _write_queue_of(file: str) -> WriteQueue:
 
 
 class FilePoller:
-    """Detects commits to an SQLite file by polling a dedicated `connection`. `file` returns its inode."""
+    """Detects commits to an SQLite file, or its replacement, by polling on a dedicated connection."""
 
     def __init__(self, connection: sqlite3.Connection, file: Callable[[], object] = lambda: None) -> None:
         self._file, self._opened = file, file()
@@ -304,13 +304,13 @@ def initialize_file(engine: Engine) -> None:
 
 
 def is_write_protected(path: Path) -> bool:
-    """Whether the file or its folder is read-only: for this user, or by its mode, which root could ignore."""
+    """Return whether the file or its folder is read-only for this user, or has no write bit at all."""
     file = path.resolve()
     return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))
 
 
 def _uri_options_if_unwritable(path: Path) -> dict[str, str]:
-    """Return the URI parameters that read `path` if no file can be created beside it; otherwise none.
+    """Return the SQLite URI options to read a file on a read-only or full disk; empty if not needed.
 
     A reader in WAL mode needs the -wal and -shm files. If there are no commits in a -wal file, `path` has all
     events, and can be read without locks. Source: sqlite.org/wal.html, "Read-Only Databases".
@@ -330,7 +330,7 @@ def _has_commits_in_wal(path: Path) -> bool:
 
 
 def _fail_if_file_changes(engine: Engine, path: Path) -> None:
-    """Fail each transaction that may be wrong or stale, since `path` is read without locks and its WAL."""
+    """Make transactions raise StoreLocked if a file that was opened as immutable has changed since."""
     opened = path.stat().st_mtime_ns
     message = f"the store {path} was changed while it was read: start ganger again"
 
@@ -379,7 +379,7 @@ def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:
 
 
 class ReplacedFileGuard:
-    """Makes each transaction of `engine` use the file that is at `path` now."""
+    """Stops pooled connections from using an SQLite file that was deleted or replaced."""
 
     def __init__(self, engine: Engine, path: Path) -> None:
         self.may_create = True

@@ -70,8 +70,8 @@ EventWithSubjects = tuple[StoredEvent, tuple[str, ...]]
 class Archive:
     """An exported log that is read lazily. Each line is checked when read, which may raise BadArchive.
 
-    `start` is None for a log that begins with position 1. A window has `carried` events from before its
-    start; `contents` are the events after it, and skip those of `carried` that were not read.
+    `start` is None for a complete log. `carried` yields the older events that a partial log retains, and
+    `contents` the events after the start. Reading `contents` discards any unread `carried` events.
     """
 
     header: ArchiveHeader
@@ -92,10 +92,10 @@ def export_log(
     until: int | None = None,
     progress: Progress | None = None,
 ) -> LogHead:
-    """Write the log from `beginning` (None: its own) up to `until` or the head; return the last event's head.
+    """Write the log as a `ganger-log` file; return the last exported event's position, hash and time.
 
-    Raises StoreError if `until` is after the head or before the beginning, and CorruptLog where the chain is
-    broken.
+    By default the whole log is exported. Raises StoreError if `until` is outside the log, and CorruptLog if
+    the hash chain is broken.
     """
     last, lines = head_and_export_lines(log, beginning=beginning, until=until, progress=progress)
     out.writelines(lines)
@@ -166,7 +166,7 @@ def may_be_archive(first_line: bytes) -> bool:
 
 
 def read_archive(source: Iterable[bytes]) -> Archive:
-    """Read the lines `source` up to the log's start; the rest is read lazily. Raises BadArchive."""
+    """Parse an exported log's header and start State; its events are read lazily. Raises BadArchive."""
     # Windows changes the ends of lines, which no hash covers.
     lines = enumerate((line[:-2] + b"\n" if line.endswith(b"\r\n") else line for line in source), 1)
     _, first = next(lines, (1, b""))
@@ -232,7 +232,7 @@ def _parse_carried_events(
 
 
 def _verify_start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -> bytes:
-    """Check that the start line `raw` follows the hash `before`, and return its payload."""
+    """Verify a start line's hash against the previous hash, and return the line's payload."""
     if not raw:
         raise BadArchive(f"the file is cut off: it should have {header.start_lines} start lines", line=number)
     line, digest = _split_line_and_hash(raw, _START_KEY, number, None)
@@ -331,7 +331,7 @@ def _split_line_and_hash(raw: bytes, middle: bytes, number: int, position: int |
 
 
 def _parse_hash(text: str) -> bytes:
-    """The 32 bytes of 64 lower-case hexadecimal digits. Raises ValueError."""
+    """Decode a hash of 64 lower-case hexadecimal digits to bytes. Raises ValueError."""
     digest = bytes.fromhex(text)
     if len(digest) != len(GENESIS) or digest.hex() != text:
         raise ValueError(f"not a hash: {text!r}")

@@ -82,10 +82,10 @@ class _RecorderPage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The line before the log of a cluster; `keys` idempotency keys follow the log.
+    """The line that precedes each cluster's log in a backup.
 
-    `epoch` is that of its lease, `origin` records where a fork was made from another cluster. A recorder
-    resumes from the pages in `recorder`.
+    `keys` counts the idempotency keys after the log, and `epoch` is the lease epoch. `origin` is set for a
+    fork. `recorder` is the saved state from which a recorder resumes.
     """
 
     epoch: int
@@ -117,7 +117,7 @@ _ClusterHandler = Callable[
 
 
 class _StreamHead(NamedTuple):
-    """A stream at the moment of the backup."""
+    """A stream's newest position, hash and lease epoch at the moment of the backup."""
 
     id: int
     name: str
@@ -178,7 +178,7 @@ def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
 def restore_backup(
     store: Store, file: BinaryIO, *, progress: Progress | None = None
 ) -> list[BackedUpCluster]:
-    """Write the clusters of a backup into `store`, which has none, in one transaction.
+    """Restore all clusters of a backup into an empty store, in one transaction.
 
     Raises StoreNotEmpty, and BadBackup as `check_backup` does; then nothing is restored.
     """
@@ -216,7 +216,7 @@ def require_empty_store(store: Store) -> None:
 
 
 def _cluster_progress_callback(done: int, total: int, progress: Progress | None) -> PositionCallback | None:
-    """Adapt `progress` to one cluster, after `done` events of other clusters."""
+    """Return a callback that reports a position in one cluster's log as progress of the whole backup."""
     return None if progress is None else lambda position: progress(done + position, total)
 
 
@@ -304,7 +304,7 @@ def _read_idempotency_keys(store: Store, stream: _StreamHead) -> Iterator[_Idemp
 
 
 class _BackupReader:
-    """The lines of a backup, with their line ends, and the hash of those that were read."""
+    """Iterates over the lines of a backup, with their line ends, and hashes them as it goes."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._lines = read_lines(open_decompressed(file, growth=None), most=MAX_LINE_BYTES)
@@ -315,7 +315,7 @@ class _BackupReader:
         return self
 
     def __next__(self) -> bytes:
-        """The next line. Raises BadBackup if there is none. `verify_final_hash` reads the last line."""
+        """Return the next line. Raises BadBackup at the end of the file, never StopIteration."""
         line = next(self._lines, b"")
         if not line.endswith(b"\n"):
             raise BadBackup(f"this backup is cut off after line {self._read}" if self._read else _NO_BACKUP)
@@ -324,7 +324,7 @@ class _BackupReader:
         return line
 
     def decode_next_line(self, form: type[Line]) -> Line:
-        """Decode the next line as a `form`. Raises BadBackup if it is something else."""
+        """Decode the next line as the given struct type. Raises BadBackup if that fails."""
         line = next(self)
         try:
             return msgspec.json.decode(line, type=form)
@@ -339,7 +339,7 @@ class _BackupReader:
 
 
 def _for_each_cluster(file: BinaryIO, handle: _ClusterHandler, progress: Progress | None) -> None:
-    """Call `handle` for each cluster of a backup. It must read the log first, then the keys."""
+    """Call a handler for each cluster in a backup. It must consume the log, then the idempotency keys."""
     try:
         lines = _BackupReader(file)
         header = _parse_header(next(lines))
@@ -375,7 +375,7 @@ def _parse_header(line: bytes) -> _Header:
 
 
 def _write_recorder_pages(connection: Connection, stream_id: int, pages: list[_RecorderPage]) -> None:
-    """Write the pages with epoch 0, which no recorder has: one from before the restore cannot write."""
+    """Restore a recorder's saved state with epoch 0, so that no recorder from before can write to it."""
     rows = [
         {"number": page.number + RESTORE_EPOCH_OFFSET, "at_us": page.at, "body": page.body} for page in pages
     ]

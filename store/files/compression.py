@@ -42,7 +42,7 @@ _GZIP: Final = b"\x1f\x8b"
 
 
 def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
-    """The archive at `path`: read as UTF-8, written through zstd if its name ends in `.zst`."""
+    """Open a log file: decompressed as UTF-8 for reading; zstd-compressed for writing if named `.zst`."""
     if mode == "r":
         return as_utf8_stream(open_decompressed(path.open("rb")))
     file = path.open("wb")
@@ -50,7 +50,7 @@ def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
 
 
 def open_zstd_writer(file: BinaryIO, *, close: bool = True) -> BinaryIO:
-    """Wrap `file`. Closing the result completes the data, and closes `file` if `close`."""
+    """Return a stream that zstd-compresses into a file. Closing it also closes the file, by default."""
     writer = zstandard.ZstdCompressor(write_checksum=True).stream_writer(file, closefd=close)
     return io.BufferedWriter(cast(io.RawIOBase, writer))
 
@@ -86,7 +86,7 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
 
 
 def read_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
-    """The lines of `file` with their ends. Raises BadArchive for a line of more than `most` bytes."""
+    """Yield a file's lines with their line ends. Raises BadArchive if a line exceeds the byte limit."""
     return _limit_line_length(iter(partial(file.readline, most + 1), b""), most)
 
 
@@ -105,7 +105,7 @@ def _limit_line_length(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
 
 
 def read_whole_file(file: BinaryIO, source: str, *, most: int = MAX_FILE_BYTES) -> bytes:
-    """The content of `file`, called `source` in messages. Raises TooLarge for more than `most` bytes."""
+    """Read a file into memory. Raises TooLarge, naming it as `source`, if it exceeds the byte limit."""
     content = io.BytesIO()  # gives its bytes without a copy
     while piece := file.read(_BUFFER):
         content.write(piece)

@@ -77,7 +77,7 @@ def _split_into_chunks(contents: Iterator[EventWithSubjects]) -> Iterator[list[E
 
 
 class _EventImporter:
-    """Writes events that were stored elsewhere; `row` is the head of the stream so far."""
+    """Writes imported events to a stream chunk by chunk, and tracks the stream's head."""
 
     def __init__(self, store: Store, connection: Connection, stream: str, row: StreamRow) -> None:
         self.row = row
@@ -87,7 +87,7 @@ class _EventImporter:
         self._known: dict[str, int] = {}
 
     def write(self, contents: Iterable[EventWithSubjects], *, begin: LogHead | None = None) -> None:
-        """Write `contents`. If `begin` is given, later events follow it."""
+        """Insert a chunk of events. If `begin` is given, then move the stream's head there."""
         self._load_object_ids(contents)
         pending = PendingRows(self._stream, self.row, self._known)
         for event, subjects in contents:
@@ -99,7 +99,7 @@ class _EventImporter:
         self._known.update(pending.new_ids)
 
     def _load_object_ids(self, contents: Iterable[EventWithSubjects]) -> None:
-        """Load the ids of all subjects of `contents` that the stream already has, and of few others."""
+        """Cache the stored ids of the objects that these events name. An oversized cache is cleared first."""
         if len(self._known) > MAX_CACHED_IDS:
             self._known = {}
         if len(self._known) < self.row.objects:

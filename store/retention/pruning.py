@@ -43,9 +43,9 @@ OLD_SPACING: Final = 20_000
 
 
 def move_log_start(log: EventLog, start: LogStart, carried: Sequence[int], *, expected: int) -> None:
-    """Let `log` begin at `start`, with the older events at the sorted positions `carried`.
+    """Advance the log's start, retaining the older events at the sorted positions in `carried`.
 
-    Raises StoreLocked, and changes nothing, if it no longer begins after position `expected`.
+    Raises StoreLocked, and changes nothing, if another process has moved the start away from `expected`.
     """
     start_hash, checksums = chained_hash(GENESIS, start.line), {}
     for first in range(0, len(carried), PAGE):
@@ -65,7 +65,7 @@ def move_log_start(log: EventLog, start: LogStart, carried: Sequence[int], *, ex
 
 
 def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
-    """Delete the rows that `log` does not need since it was cut, and most of its old snapshots."""
+    """Delete the rows left over from before the log's new start, and thin out its old snapshots."""
     with log.consistent_view() as now, now.store.read_transaction() as connection:
         stream_id = connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
         begins, carried = now.position_before_start(), read_carried_event_checksums(connection, log.stream)
@@ -92,7 +92,7 @@ def count_events_up_to(log: EventLog, position: int) -> int:
 
 
 class _OldRows:
-    """The rows of a stream up to position `begins`. They are looked up without a lock, and deleted by key."""
+    """Deletes a stream's rows from before its start: finds them without a lock, then deletes by key."""
 
     def __init__(self, log: EventLog, stream_id: int, begins: int) -> None:
         self._log = log
@@ -103,7 +103,7 @@ class _OldRows:
         return self._key_pages(events.c.position, events.c.position)
 
     def delete_old_rows_of_table(self, key: Column[Key], *, position: Column[int]) -> None:
-        """Delete the old rows of the table that has these two columns."""
+        """Delete one table's rows from before the log's start, in short transactions."""
         for page in self._key_pages(key, position):
             with lock_stream_briefly(self._log) as connection:
                 self._delete_by_keys(connection, key, page)
@@ -133,7 +133,7 @@ class _OldRows:
                 self._delete_unused_objects(connection, named[first : first + PAGE])
 
     def delete_surplus_snapshots(self) -> None:
-        """Delete the snapshots up to the beginning, and the old ones that are close to each other."""
+        """Delete the snapshots from before the log's start, and thin out the other old ones."""
         old = max(self._begins, self._log.head().position - RECENT_EVENTS)
         query = select(snapshots.c.position).where(
             snapshots.c.stream_id == self._id, snapshots.c.position <= old
@@ -146,8 +146,10 @@ class _OldRows:
                 self._delete_by_keys(connection, snapshots.c.position, [position])
 
     def _delete_unused_objects(self, connection: Connection, named: Sequence[str]) -> None:
-        """Delete those of the objects that have no event. Writers see the count, and drop the ids that they
-        have in memory."""
+        """Delete the ids of the named objects that no event refers to any more.
+
+        The stream counts these deletions, which makes writers clear their id caches.
+        """
         used = exists().where(subjects.c.stream_id == self._id, subjects.c.object_id == objects.c.id)
         unused = delete(objects).where(objects.c.stream_id == self._id, objects.c.subject.in_(named), ~used)
         count = connection.execute(unused).rowcount

@@ -27,7 +27,7 @@ _line: Final = itemgetter(StoredEvent._fields.index("line"))
 
 
 def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
-    """Return `rows` as they are stored: the observer's lines are compressed."""
+    """Return the event rows for storage, compressing the events observed in a real cluster."""
     return [
         (
             stream,
@@ -42,7 +42,7 @@ def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
 
 
 def decompress_events(stored: list[StoredEvent]) -> list[StoredEvent]:
-    """Return the events with their plain lines. Raises CorruptLog, with the position."""
+    """Return the events with their JSON lines decompressed. Raises CorruptLog, with the position."""
     with suppress(TypeError):  # SQLite allows any type in any column: `decompress_line` finds it
         if min(map(_line, stored), default=b"") >= b"{":
             return stored  # all are plain, since a frame begins with `(`
@@ -53,7 +53,7 @@ def decompress_events(stored: list[StoredEvent]) -> list[StoredEvent]:
 
 
 def decompress_line(stored: bytes, position: int) -> bytes:
-    """Decompress the line at `position`, unless it is plain. Raises CorruptLog."""
+    """Return a stored event line, decompressed if it was compressed. Raises CorruptLog."""
     try:
         if not bytes.startswith(stored, _FRAME):
             return stored

@@ -9,7 +9,7 @@ from sqlalchemy import make_url
 
 from ganger.api.clusters import Clusters
 from ganger.api.log_stream import LogGrowthWaiter, stream_sse_events
-from ganger.replay.exporting.log_window import build_window_beginning
+from ganger.replay.exporting.log_window import build_start_with_older_events
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
@@ -211,7 +211,7 @@ def test_stream_from_a_future_position_returns_410(
 def test_imported_partial_log_is_served_from_its_first_position(api: Api) -> None:
     api.post(NODES, *(node(f"n{number}") for number in range(6)))
     window = BytesIO()
-    export_log(api.served.cluster.log, window, beginning=build_window_beginning(api.served.cluster, 4))
+    export_log(api.served.cluster.log, window, beginning=build_start_with_older_events(api.served.cluster, 4))
     window.seek(0)
     import_log(api.clusters.store, "w", window)
     served = api.clusters.open("w")

@@ -8,7 +8,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.file_load import read_load_from_file
 from ganger.plan.load import LoadWorkload
-from ganger.plan.node_pool import nodes_column_footnote, pool_of_nodes_like, with_generated_nodes
+from ganger.plan.node_pool import indexes_of_similar_nodes, nodes_column_footnote, with_generated_nodes
 from ganger.plan.run import simulate_load
 from ganger.simulate.simulate import simulate
 from ganger.simulate.traces import GPU, read_trace
@@ -73,5 +73,5 @@ def test_jobs_csv_without_nodes_gets_enough_nodes_for_peak_demand(tmp_path):
 
 def test_nodes_with_different_gpu_models_are_in_different_pools(tmp_path):
     load, _ = load_of(tmp_path, f"{JOBS}\na,0,5,8", "name,gpu,gpu_model\na,8,A100\nh,8,H100")
-    said = nodes_column_footnote(load, pool_of_nodes_like(load, "h"))
+    said = nodes_column_footnote(load, indexes_of_similar_nodes(load, "h"))
     assert said == "NODES counts the nodes like h (H100). Each run also has 1 other node."

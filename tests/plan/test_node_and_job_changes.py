@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes, PodUpdated
 from ganger.plan.load import drop_jobs_fitting_no_node
-from ganger.plan.node_pool import default_node_pool, nodes_column_footnote, pool_of_nodes_like
+from ganger.plan.node_pool import default_node_pool, indexes_of_similar_nodes, nodes_column_footnote
 from ganger.plan.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import VIRTUAL_START_US
@@ -33,7 +33,7 @@ def test_node_joins_at_recorded_time_unless_run_has_fixed_node_count(sqlite_stor
     load = LiveRun(sqlite_store, first, *two_jobs()).then(40, second).then(500).load()
     assert (run(load).wait_seconds.max, run(load).gpu_use) == (40, round(200 / 240, 3))
     assert [run(load, count=count).wait_seconds.max for count in (1, 2, 3)] == [100, 0, 0]
-    assert "whole run" in nodes_column_footnote(load, pool_of_nodes_like(load, None))
+    assert "whole run" in nodes_column_footnote(load, indexes_of_similar_nodes(load, None))
 
 
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, LEAVING], ids=["cordoned", "tainted"])
@@ -42,14 +42,14 @@ def test_cordoned_node_is_unusable_only_while_cordoned_and_stays_in_pool(sqlite_
     story = LiveRun(sqlite_store, first, second).then(10, second | {"spec": spec}).then(10, *two_jobs())
     load = story.then(30, second).then(500, second | {"spec": spec}).then(5000, node("other")).load()
     assert run(load).wait_seconds.max == 30
-    assert len(pool_of_nodes_like(load, "n1")) == 2
+    assert len(indexes_of_similar_nodes(load, "n1")) == 2
     assert run(load, count=2, like="n1").wait_seconds.max == 0
 
 
 def test_replaced_node_and_its_replacement_count_as_one_node(sqlite_store):
     old, new = nodes(2)
     load = delete_nodes(LiveRun(sqlite_store, old).then(10), "n0").then(10, new, *two_jobs()).then(500).load()
-    assert (len(pool_of_nodes_like(load, "n1")), len(default_node_pool(load))) == (1, 1)
+    assert (len(indexes_of_similar_nodes(load, "n1")), len(default_node_pool(load))) == (1, 1)
     assert [each.wait_seconds.max for each in (run(load), run(load, count=1))] == [100, 100]
 
 

@@ -11,7 +11,7 @@ from ganger.domain.state.stored_manifests import RUN_SECONDS, parse_pod_template
 from ganger.history.times.moments import Moment
 from ganger.plan.goal import WaitGoal, fewest_sufficient_nodes, node_counts_to_try_next
 from ganger.plan.load import CannotPlan, drop_jobs_fitting_no_node, load_of_trace
-from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
+from ganger.plan.node_pool import indexes_of_similar_nodes, nodes_with_resized_pool
 from ganger.plan.plan import CapacityPlanner
 from ganger.plan.recorded_load import read_load_from_store
 from ganger.plan.run import simulate_load
@@ -33,7 +33,11 @@ POLICIES = {name: default_policy_config(name) for name in ("gpu", "kube-schedule
 
 
 def run(load, policy="gpu", count=None, like=None):
-    chosen = load.nodes if count is None else nodes_for_run(load, pool_of_nodes_like(load, like), count)
+    chosen = (
+        load.nodes
+        if count is None
+        else nodes_with_resized_pool(load, indexes_of_similar_nodes(load, like), count)
+    )
     return simulate_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
 
 
@@ -235,7 +239,7 @@ def test_added_nodes_get_the_pods_of_daemon_sets(sqlite_store):
 def test_cluster_with_several_node_kinds_needs_like_to_pick_the_pool(sqlite_store):
     load = LiveRun(sqlite_store, *nodes(2, per_rack=1), node("plain"), *job("a", 8, 3, runs=1)).load()
     with pytest.raises(CannotPlan, match=r"2 kinds of node: say with --like .* n0 \(2 like it\), plain"):
-        pool_of_nodes_like(load, None)
+        indexes_of_similar_nodes(load, None)
     assert [run(load, count=count, like="n1").never_started for count in (2, 3)] == [1, 0]
 
 

@@ -5,10 +5,10 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
-from ganger.plan.goal import WaitGoal, describe_model_mismatch, recorded_and_simulated_waits
+from ganger.plan.goal import WaitGoal, describe_simulation_mismatch, recorded_and_simulated_waits
 from ganger.plan.job_sets import split_jobs_for_goal
 from ganger.plan.load import KueueChange, LoadWorkload
-from ganger.plan.node_pool import pool_of_nodes_like
+from ganger.plan.node_pool import indexes_of_similar_nodes
 from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
@@ -29,7 +29,7 @@ MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gp
 )
 def test_job_sets_splits_jobs_by_gpu_use_and_fit_to_the_node_pool(jobs, like, expected):
     load = load_of(jobs)
-    assert split_jobs_for_goal(load, pool_of_nodes_like(load, like))[:3] == expected
+    assert split_jobs_for_goal(load, indexes_of_similar_nodes(load, like))[:3] == expected
 
 
 def test_job_whose_queue_has_no_flavor_for_the_pool_is_not_counted():
@@ -45,7 +45,7 @@ def test_job_whose_queue_has_no_flavor_for_the_pool_is_not_counted():
         queues.append(change("ClusterQueue", name, {"namespaceSelector": {}, "resourceGroups": [group]}))
         jobs.append(replace(each, queue=name, workload=LoadWorkload()))
     load = replace(load, jobs=tuple(jobs), queues=tuple(queues))
-    assert split_jobs_for_goal(load, pool_of_nodes_like(load, "h100"))[:2] == ((1,), (0,))
+    assert split_jobs_for_goal(load, indexes_of_similar_nodes(load, "h100"))[:2] == ((1,), (0,))
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_run_is_flagged_when_its_waits_differ_much_from_recorded_waits(real, ran
     load = load_of([TraceJob(wait_s=real)])
     load = replace(load, end_us=load.begin_us + 1000 * SECOND)
     compared = recorded_and_simulated_waits(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
-    assert (describe_model_mismatch(WaitGoal("p95", limit), compared) is not None) == is_far
+    assert (describe_simulation_mismatch(WaitGoal("p95", limit), compared) is not None) == is_far
 
 
 @pytest.mark.parametrize(("deleted_after_s", "needed"), [(10, 1), (90, 2)])
@@ -131,7 +131,7 @@ def test_a_job_that_selects_one_of_the_nodes_by_name_is_counted(sqlite_store):
     second["metadata"]["labels"]["kubernetes.io/hostname"] = "n1"
     pinned = pod("p", gpu=1, nodeSelector={"kubernetes.io/hostname": "n1"})
     load = LiveRun(sqlite_store, first, second, node("other"), pinned).then(10).load()
-    assert split_jobs_for_goal(load, pool_of_nodes_like(load, "n1")).counted == (0,)
+    assert split_jobs_for_goal(load, indexes_of_similar_nodes(load, "n1")).counted == (0,)
 
 
 def test_plan_notes_that_recorded_wait_narrowly_missed_the_goal():

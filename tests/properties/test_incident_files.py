@@ -19,7 +19,7 @@ from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assig
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import (
     batch_boundary_before,
-    build_window_beginning,
+    build_start_with_older_events,
     older_event_positions_needed,
 )
 from ganger.replay.exporting.redact import redact_log
@@ -84,7 +84,7 @@ def test_exported_log_window_has_same_states_as_the_whole_log(
     head = whole.log.head()
     asked = data.draw(st.integers(1, head.position))
     out = io.BytesIO()
-    export_log(whole.log, out, beginning=build_window_beginning(whole, asked))
+    export_log(whole.log, out, beginning=build_start_with_older_events(whole, asked))
     begin = batch_boundary_before(whole.log, asked)
     log = imported(new_log(), out.getvalue())
     window = opened(log, memory_cluster.now)

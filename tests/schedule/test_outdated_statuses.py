@@ -29,7 +29,7 @@ class Follower:
         for name in gone:
             del self.reported[name]
         for each in outdated:
-            self.reported[each.name] = own_values(each), self.finder.cached_reserved_or_avoided(each.name)
+            self.reported[each.name] = own_values(each), self.finder.cached_node_exclusion_flags(each.name)
         return [each.name for each in outdated]
 
     def settle(self):

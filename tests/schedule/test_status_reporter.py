@@ -416,7 +416,7 @@ def test_only_the_preempted_event_is_still_written_for_a_deleted_pod(world):
     writer, pod = EventWriter(), world.cluster.state.pods["ml/p"]
     for what in (SCHEDULED, PREEMPTED):
         writer.queue_event(pod, what, "note", world.now)
-    writer.drop_events_of_pod(pod.uid)
+    writer.drop_events_of_deleted_pod(pod.uid)
     writer.advance(world.server, world.now)
     world.server.serve_all()
     assert [each["reason"] for each in world.server.events.values()] == ["Preempted"]

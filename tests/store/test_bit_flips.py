@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import Table, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.replay.exporting.log_window import build_window_beginning
+from ganger.replay.exporting.log_window import build_start_with_older_events
 from ganger.store import tables
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, StoreError
@@ -40,7 +40,9 @@ def archive(cluster: Cluster, request: pytest.FixtureRequest) -> bytes:
     """The log of `cluster`, or what came after its first binding."""
     out = io.BytesIO()
     export_log(
-        cluster.log, out, beginning=build_window_beginning(cluster, 7) if request.param == "window" else None
+        cluster.log,
+        out,
+        beginning=build_start_with_older_events(cluster, 7) if request.param == "window" else None,
     )
     return out.getvalue()
 

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import build_window_beginning
+from ganger.replay.exporting.log_window import build_start_with_older_events
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
@@ -139,7 +139,7 @@ def test_exported_log_window_preserves_which_pods_are_collected(sqlite_store: St
     live = _imported(sqlite_store)
     live.apply(node("more")).delete("Node/listed")
     file = io.BytesIO()
-    export_log(live.cluster.log, file, beginning=build_window_beginning(live.cluster, live.position))
+    export_log(live.cluster.log, file, beginning=build_start_with_older_events(live.cluster, live.position))
     file.seek(0)
     import_log(sqlite_store, "window", file)
     clock = VirtualClock(live.clock.now())

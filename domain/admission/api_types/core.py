@@ -237,7 +237,7 @@ class CSIVolumeSource(Struct):
 
 
 class SharedVolumeSources(Struct):
-    """The sources that both Pods and PersistentVolumes have. Go has no such struct."""
+    """The volume source fields common to Pod volumes and PersistentVolumes. Not a Kubernetes type."""
 
     azure_disk: Opaque = None
     azure_file: Opaque = None

@@ -21,11 +21,11 @@ _LEAST_INT64, _MOST_UINT64 = -(2**63), 2**64 - 1
 
 
 class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
-    """A value of the wrong type, at `path` in a document.
+    """A JSON value of the wrong type, and its path in the document.
 
-    `wanted` is the Go type in its place, `struct` the innermost struct around it, and `fields` the way there
-    as Go prints it, without list indexes and keys of maps. `rule` says what it must be. `text` is Kubernetes'
-    whole message where that is not about types.
+    `wanted` is the expected Go type, `struct` the innermost enclosing struct, and `fields` the path as Go
+    prints it, without list indexes and map keys. `rule` describes a valid value. `text`, if set, replaces the
+    whole error message, as for a malformed quantity.
     """
 
     value: object
@@ -37,11 +37,11 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
     struct: str = ""
 
     def with_item_path_prefix(self, key: int | str) -> "TypeFault":
-        """Return this fault as one of the enclosing list or map, at `key`."""
+        """Return a copy with a list index or map key prepended to its path."""
         return replace(self, path=(key, *self.path))
 
     def with_field_path_prefix(self, name: str, struct: str) -> "TypeFault":
-        """Return this fault as one of the enclosing struct, in the field `name`."""
+        """Return a copy with the enclosing struct's field name prepended to its path."""
         path, fields = (name, *self.path), (name, *self.fields)
         return replace(self, path=path, fields=fields, struct=self.struct or struct)
 
@@ -58,7 +58,7 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class WrongTypes(ValueError):
-    """A document has values of the wrong type; `faults` are all of them, in its order."""
+    """Raised if a document has values of the wrong type. `faults` lists them in document order."""
 
     def __init__(self, faults: Sequence[TypeFault]) -> None:
         super().__init__(faults)
@@ -70,9 +70,10 @@ Reader = Callable[[Any], Any]
 
 
 class GoType(msgspec.Struct, frozen=True):
-    """A Go type: its name in decode errors, and how a JSON value is read as one (WrongTypes).
+    """A Go type: its name in error messages, and the function that decodes a JSON value into it.
 
-    A value of the class `exact` is taken as it is. `struct` is the struct that the type is, or is a list of.
+    `read` raises WrongTypes. Values of the Python class `exact` need no decoding. `struct` is the Struct
+    class, if the type is a struct or a list of structs.
     """
 
     name: str
@@ -97,7 +98,7 @@ def _read_list(name: str, item: GoType, value: object) -> list[Any]:
 
 
 def go_map_type(item: GoType, name: str | None = None) -> GoType:
-    """The type of maps from strings to `item`, which may have a `name` of its own."""
+    """Return the Go type `map[string]<item>`. `name` overrides its name in error messages."""
     name = name or f"map[string]{item.name}"
     return GoType(name, partial(_read_map, name, item))
 
@@ -113,7 +114,7 @@ def _read_map(name: str, item: GoType, value: object) -> dict[str, Any]:
 
 
 def _collect_item_type_faults(read: Reader, items: Iterable[tuple[int | str, object]]) -> list[TypeFault]:
-    """Return the type faults of all `items`. For speed, it runs only after a first fault."""
+    """Decode each item and return all type errors. For speed, called only after decoding has failed."""
     faults: list[TypeFault] = []
     for key, value in items:
         try:
@@ -203,7 +204,7 @@ def _wrong_types_error(text: str) -> WrongTypes:
 
 
 def _json_type_name(value: object, *, of_number: bool = False) -> str:
-    """Return Go's name for the JSON type of `value`; with `of_number`, a number's value too."""
+    """Return the JSON type as Go's errors name it, such as "bool"; with `of_number`, "number 1.5"."""
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, int | float | Decimal):

@@ -53,7 +53,7 @@ class KubeSchedulerProfile(Struct):
 
 
 class Ganger(Struct):
-    """Settings that kube-scheduler does not have."""
+    """The `ganger` section of a configuration: settings that kube-scheduler does not have."""
 
     policy: str | None = None
     order: str | None = None

@@ -73,7 +73,7 @@ class Object(Struct):
 
 
 def generated_name(prefix: str, uid: str) -> str:
-    """The name for a `generateName` of `prefix` and an object with this uid.
+    """Return a name for `generateName`: the prefix plus five characters.
 
     Kubernetes uses a random suffix. Here it is computed from the uid, which is random.
     """
@@ -109,7 +109,7 @@ def meta_faults(
 
 
 def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
-    """The errors in an update's metadata. Fields that the update leaves out were taken from `old` before."""
+    """Validate an update's metadata. The caller must first copy omitted fields from the old metadata."""
     errors = []
     if old.deletion_timestamp is not None:
         added = sorted(set(meta.finalizers or ()) - set(old.finalizers or ()))

@@ -61,9 +61,10 @@ class StructField(NamedTuple):
 
 @dataclass_transform(eq_default=False, kw_only_default=True)
 class Struct:
-    """A Go struct. `PACKAGE` is its Go package; None: that of the version in which it is read.
+    """The base of the classes that mirror Kubernetes' Go structs.
 
-    A field that is not set is None. JSON names follow from those of the fields.
+    Unset fields are None, and JSON names are the field names in camel case. `PACKAGE` is the Go package shown
+    in errors; None means the API version of the object being decoded.
     """
 
     PACKAGE: ClassVar[str | None] = "v1"
@@ -102,7 +103,7 @@ class Struct:
         return struct
 
     def dump(self, *, unknown: bool = True) -> dict[str, Any]:
-        """Return the fields that are set as plain JSON data; if `unknown`, the unknown ones too."""
+        """Return the set fields as JSON data, by default including those unknown to Kubernetes."""
         aliases = _FIELDS[type(self)].aliases
         complete = {
             aliases[name]: value if value.__class__ is str else _dump_value(value)
@@ -114,7 +115,7 @@ class Struct:
         return complete
 
     def __eq__(self, other: object) -> bool:
-        return type(self) is type(other) and _set_and_unknown_fields(self) == _set_and_unknown_fields(other)
+        return type(self) is type(other) and _fields_for_equality(self) == _fields_for_equality(other)
 
     __hash__ = None  # type: ignore[assignment]  # its fields change
 
@@ -129,10 +130,10 @@ class Empty(Struct):
 
 
 class _Fields(NamedTuple):
-    """The fields of a struct, in order; `nested` are those that contain structs, or lists of them.
+    """Lookup tables for the fields of one struct class, precomputed for fast decoding and dumping.
 
-    `aliases` and `readers` have the same in the form in which dumping and reading are fast: the JSON names by
-    those in Python, and by JSON names the one in Python with `exact` and `read` of the type.
+    `nested` lists the fields that contain structs. `aliases` maps Python names to JSON names. `readers` maps
+    each JSON name to the Python name, the class that needs no decoding, and the decoder.
     """
 
     by_name: Mapping[str, StructField]
@@ -142,7 +143,7 @@ class _Fields(NamedTuple):
 
 
 class _FieldsCache(dict[type[Struct], _Fields]):
-    """The fields of each struct, worked out when it is first read: a command reads few of them."""
+    """Caches each struct class's field tables, computed on first use since a command needs few."""
 
     def __missing__(self, struct: type[Struct]) -> _Fields:
         by_name = {
@@ -214,7 +215,7 @@ def decode(struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any
         ) from wrong
 
 
-def _set_and_unknown_fields(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
+def _fields_for_equality(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
     return {name: value for name, value in struct.__dict__.items() if value is not None}, struct._unknown
 
 

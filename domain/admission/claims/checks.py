@@ -59,7 +59,7 @@ def max_items_faults(path: str, items: Sized | None, limit: int) -> Faults:
 
 
 def duplicate_faults(path: str, keys: Sequence[str | None] | None, field: str = "") -> Faults:
-    """Yield an error for each key that repeats an earlier one. `field` is appended to its path."""
+    """Yield an error for each duplicate in a list of keys. `field` is a suffix for the error's path."""
     seen: set[str | None] = set()
     for at, key in items_with_paths(path, keys):
         if key and key in seen:

@@ -47,7 +47,7 @@ def csi_node_faults(node: CSINode) -> Faults:
 
 
 def csi_node_update_faults(node: CSINode, old: CSINode) -> Faults:
-    """Validate an update: drivers may come and go, but only a driver's limit may change."""
+    """Validate a CSINode update: an existing driver's nodeID and topologyKeys must not change."""
     had = {driver.name: driver for driver in _drivers_of(old)}
     for at, driver in items_with_paths("spec.drivers", _drivers_of(node)):
         before = had.get(driver.name, driver)

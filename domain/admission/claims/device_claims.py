@@ -57,7 +57,7 @@ def set_defaults(claim: _Claim) -> None:
 
 
 def admin_access_faults(others: OtherObjects, claim: _Claim) -> Faults:
-    """The error for the first request with admin access, unless the namespace allows that."""
+    """Return an error if a device request has adminAccess but the namespace lacks the label for it."""
     for at, request in items_with_paths("spec.devices.requests", _device_claim_of(claim).requests):
         if request.exactly is not None and request.exactly.admin_access:
             namespace = others.get(NAMESPACE.name, claim.meta.namespace or "")
@@ -181,7 +181,7 @@ def _constraint_faults(path: str, constraint: DeviceConstraint) -> Faults:
 
 
 def _status_faults(status: ResourceClaimStatus) -> Faults:
-    """Validate a status, which is taken as observed: it must only name its consumers and devices."""
+    """Validate only the required fields and the node selector of a ResourceClaim's observed status."""
     for at, consumer in items_with_paths("status.reservedFor", status.reserved_for):
         yield from missing_field_faults(at, consumer, "resource", "name")
     if (allocation := status.allocation) is None:

@@ -94,7 +94,7 @@ def _pool_faults(pool: ResourcePool) -> Faults:
 
 
 def _node_selection_faults(path: str, owner: ResourceSliceSpec | Device, fields: Sequence[str]) -> Faults:
-    """Check that exactly one of `fields` selects the nodes that can reach the devices."""
+    """Validate the node selection of a slice or device: exactly one of `fields` must be set."""
     yield from optional_name_faults(f"{path}.nodeName", owner.node_name, names.subdomain_errors)
     if owner.node_selector is not None:
         yield from node_selector_faults(f"{path}.nodeSelector", owner.node_selector)
@@ -173,7 +173,7 @@ def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
 
 
 def _is_semver(text: str) -> bool:
-    """Return True for a semantic version. Numbers are cut to two digits: the API server allows any size."""
+    """Return whether `text` is a semantic version. As in the API server, numbers may have any size."""
     try:
         parse_semver(re.sub("([0-9]{2})[0-9]+", r"\1", text))
     except SelectorRuntimeError:

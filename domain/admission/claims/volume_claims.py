@@ -42,7 +42,7 @@ def set_default_class(others: OtherObjects, claim: PersistentVolumeClaim) -> Fau
 
 
 def default_storage_class_name(others: OtherObjects) -> str | None:
-    """The name of the newest default class; of equally old ones, the first by name."""
+    """Return the name of the newest default StorageClass, or None. Ties go to the first name."""
     classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
     defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
     newest = max(defaults, key=lambda metadata: metadata.get("creationTimestamp", ""), default=None)
@@ -50,7 +50,7 @@ def default_storage_class_name(others: OtherObjects) -> str | None:
 
 
 def preserve_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """Copy the volume and the storage class from `old`, if `claim` leaves them out."""
+    """Copy volumeName, storageClassName and controller metadata from the old PVC, where omitted."""
     preserve_controller_metadata(claim, old)
     spec, before = _get_or_create_spec(claim), _get_or_create_spec(old)
     spec.volume_name = spec.volume_name or before.volume_name
@@ -86,7 +86,7 @@ def access_mode_faults(path: str, modes: Sequence[str]) -> Faults:
 
 
 def update_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Faults:
-    """Validate an update: volume and class can be set once, and a bound claim can be resized."""
+    """Validate a PVC update: volumeName and the class can be set once; only a bound PVC can be resized."""
     if _immutable_spec_values(_get_or_create_spec(claim), old) != _immutable_spec_values(
         _get_or_create_spec(old), old
     ):
@@ -100,7 +100,7 @@ def update_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> F
 
 
 def _immutable_spec_values(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
-    """The part of `spec` that no update of `old` may change."""
+    """Return the PVC spec fields that are immutable, given whether the old PVC is bound or has a class."""
     bound = old.status is not None and old.status.phase == "Bound"
     free = {
         "volumeName": not _get_or_create_spec(old).volume_name,

@@ -51,7 +51,7 @@ def set_defaults(volume: PersistentVolume) -> None:
 
 
 def preserve_claim_ref(volume: PersistentVolume, old: PersistentVolume) -> None:
-    """Copy the claim that `old` is bound to, unless `volume` names another one."""
+    """Copy controller metadata and claimRef from the old volume, unless the update sets another claimRef."""
     preserve_controller_metadata(volume, old)
     given, had = _get_or_create_spec(volume).claim_ref, _get_or_create_spec(old).claim_ref
     if had is not None and (given is None or given.dump().items() <= had.dump().items()):
@@ -118,7 +118,7 @@ def _get_or_create_spec(volume: PersistentVolume) -> PersistentVolumeSpec:
 
 
 def volume_sources_of(volume: SharedVolumeSources, among: type[SharedVolumeSources]) -> dict[str, Any]:
-    """Return the source fields that `volume` sets, by name, of those that the struct `among` has."""
+    """Return the volume's set source fields (csi, nfs, ...) by name. The class `among` lists the fields."""
     return {name: source for name in fields_of(among) if (source := getattr(volume, name)) is not None}
 
 

@@ -78,7 +78,7 @@ _DEFAULTING = ("System", "List")
 
 
 class _PluginState(NamedTuple):
-    """A plugin's state at an extension point: on or off, its weight, and the point that sets that."""
+    """Whether a plugin is on at an extension point, its weight, and which config section set that."""
 
     on: bool
     weight: int | None
@@ -90,7 +90,7 @@ class _PluginState(NamedTuple):
 
 
 class PluginSelection(NamedTuple):
-    """A profile's changes to the default plugins, and the plugins of other packages that it adds."""
+    """A profile's disabled filters, its score weights, and the third-party plugins that it adds."""
 
     added_filters: tuple[str, ...]
     added_scores: tuple[AddedScore, ...]
@@ -135,7 +135,7 @@ def resolve_filters_and_scores(plugins: Plugins) -> PluginSelection:
 
 
 def _extension_points(name: str) -> tuple[str, ...]:
-    """The extension points of a plugin that can be switched, or that is of another package."""
+    """Return the extension points of a third-party plugin, or of a built-in that can be disabled."""
     if name in _KNOWN:
         return _SWITCHABLE.get(name, ())
     try:
@@ -174,7 +174,7 @@ def plugin_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
 
 
 def _is_only_pre_point_disabled(plugins: Plugins, point: str, before: str, name: str) -> bool:
-    """Whether plugin `name` is enabled at `point`, but disabled at its preFilter or preScore."""
+    """Return whether a plugin is enabled at filter or score, but disabled at its preFilter or preScore."""
     prepared = _plugin_state_at_point(plugins, before, name)
     return not prepared.on and prepared.said_by == before and _plugin_state_at_point(plugins, point, name).on
 
@@ -364,7 +364,7 @@ def _default_constraint_faults(constraint: TopologySpreadConstraint, path: str) 
             yield faults.forbidden(f"{path}.{field}", _UNSUPPORTED)
 
 
-def _parse_args_as_no_fields(_: Args) -> Fields:
+def _ignore_plugin_args(_: Args) -> Fields:
     return {}
 
 
@@ -388,10 +388,10 @@ PLUGIN_ARGS_READERS: dict[
     "NodeResourcesFit": (NodeResourcesFitArgs, parse_resources_fit_args, _fit_args_faults),
     "InterPodAffinity": (InterPodAffinityArgs, parse_pod_affinity_args, affinity_args_faults),
     "PodTopologySpread": (PodTopologySpreadArgs, parse_spread_args, _spread_args_faults),
-    "NodeAffinity": (NodeAffinityArgs, _parse_args_as_no_fields, _added_affinity_faults),
+    "NodeAffinity": (NodeAffinityArgs, _ignore_plugin_args, _added_affinity_faults),
     "NodeResourcesBalancedAllocation": (
         NodeResourcesBalancedAllocationArgs,
-        _parse_args_as_no_fields,
+        _ignore_plugin_args,
         _balance_args_faults,
     ),
 }

@@ -30,7 +30,10 @@ _DURATIONS: Final = {
 def read_policy(
     section: "Ganger", profiles: Sequence[Profile], errors: list[FieldError], notes: list[str]
 ) -> GpuPolicy | None:
-    """Return the settings of the policy `gpu`, None for another. Appends to `errors` and `notes`."""
+    """Parse the settings of the `gpu` policy; return None if another policy is selected.
+
+    Validation errors are appended to `errors`, and warnings about ignored settings to `notes`.
+    """
     settings: dict[str, Any] = {}
     for key, value, known in (("policy", section.policy, POLICIES), ("order", section.order, ORDERS)):
         if value not in (None, *known):

@@ -58,16 +58,16 @@ T = TypeVar("T", bound=msgspec.Struct)
 
 @dataclass(frozen=True)
 class ParsedConfiguration:
-    """The settings of a document, and notes on those that have no effect in ganger."""
+    """A parsed scheduler configuration, with warnings about settings that ganger ignores."""
 
     config: SchedulerConfigured
     notes: tuple[str, ...]
 
 
 def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
-    """Parse `document`, with defaults for all that it leaves out.
+    """Parse a KubeSchedulerConfiguration and fill in its defaults.
 
-    Raises BadRequest if it is not of the kind, and Invalid with every fault at once.
+    Raises BadRequest for a wrong kind or apiVersion, and Invalid with all validation errors.
     """
     written = to_plain_json(document)
     if written.get("apiVersion") != _API_VERSION or written.get("kind") != _KIND:
@@ -91,7 +91,7 @@ def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
 
 
 class _ConfigParser:
-    """The parser of one document. It appends errors to `found`, and ignored settings to `notes`."""
+    """Parses one scheduler configuration, collecting errors and warnings about ignored settings."""
 
     def __init__(self, found: list[FieldError], notes: list[str]) -> None:
         self.found = found
@@ -186,7 +186,7 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
         yield faults.invalid("podMaxBackoffSeconds", longest, rule)
     if read.extenders:
         yield faults.forbidden("extenders", "ganger calls no extenders")
-    yield from _profile_name_percentage_faults(read.profiles or [])
+    yield from _profile_field_faults(read.profiles or [])
     section = read.ganger or Ganger()
     if section.retry not in (None, *_RETRY):
         yield faults.not_supported("ganger.retry", str(section.retry), _RETRY)
@@ -194,7 +194,7 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
         yield faults.not_supported("ganger.siblings", str(section.siblings), _SIBLINGS)
 
 
-def _profile_name_percentage_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
+def _profile_field_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
     seen = set()
     for index, profile in enumerate(profiles):
         path = f"profiles[{index}]"
@@ -245,6 +245,6 @@ def _type_fault_to_error(fault: TypeFault, path: str) -> FieldError:
 
 
 def _build_omitting_defaults(struct: type[T], **fields: Any) -> T:
-    """Build a `struct` without passing values that equal their default, so that encoding omits them."""
+    """Instantiate `struct` from only the non-default values, so that its JSON omits the defaults."""
     defaults = {field.name: field.default for field in msgspec.structs.fields(struct)}
     return struct(**{name: value for name, value in fields.items() if value != defaults[name]})

@@ -55,7 +55,7 @@ def check_types(text: str, tree: Expr) -> None:
 
 
 def _precheck_casts_and_regexes(call: Expr) -> None:
-    """Convert literals and parse patterns, as Kubernetes does before the first run, to fail early."""
+    """Evaluate a call's literal cast or regex at compile time, as Kubernetes does, to fail early."""
     match call.name, [operand.value for operand in call.operands]:
         case "matches" | ".find" | ".findAll", [_, str(pattern), *_]:
             parse_regex(pattern)
@@ -117,7 +117,7 @@ class _TypeChecker:
         )
 
     def _common_item_type(self, nodes: Sequence[Expr], scope: _Scope) -> CelType:
-        """Return the type of a literal's items, which must be the same except in arguments of `format`."""
+        """Return the item type of a list or map literal. Mixed types are an error, except in `format`."""
         types = [self.type_of(node, scope) for node in nodes]
         for node, found in zip(nodes, types, strict=True):
             if not self._open_formats and not _is_same_type(types[0], found):

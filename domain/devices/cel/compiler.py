@@ -70,7 +70,7 @@ def _constant_closure(value: Value) -> Closure:
 def _compile_name(name: str, scope: tuple[str, ...]) -> Closure:
     if name not in scope:
         return _constant_closure(TypeValue(name))
-    return compile_variable(len(scope) - 1 - scope[::-1].index(name))
+    return compile_variable_read(len(scope) - 1 - scope[::-1].index(name))
 
 
 def _compile_field_access(target: Closure, name: str) -> Closure:
@@ -103,7 +103,7 @@ def _compile_map(node: Expr, operands: Sequence[Closure]) -> Closure:
 
 
 def _wrap_result_in_optional(node: Expr, closure: Closure) -> Closure:
-    """Wrap the closure of a literal's item so that it always returns an optional."""
+    """Wrap the closure of a list item or map value so that it always returns a CEL optional."""
     return closure if node.kind is ExprKind.IF_PRESENT else lambda run: optional_of(closure(run))
 
 
@@ -112,7 +112,7 @@ def _has_only_literals(node: Expr) -> bool:
 
 
 def _compile_fast_path(node: Expr, operands: Sequence[Closure]) -> Closure | None:
-    """A faster closure for the calls with literals that most selectors consist of."""
+    """Return a faster closure for a common call with literals, such as `x == "a"`; None for others."""
     if node.name in _CONSTRUCTORS and _has_only_literals(node):
         call = _compile_call(node.name, operands)
         try:
@@ -138,7 +138,7 @@ def _compile_fast_path(node: Expr, operands: Sequence[Closure]) -> Closure | Non
 
 
 def _compile_special_form(name: str, operands: Sequence[Closure]) -> Closure | None:
-    """Compile a call that skips an operand, or whose cost ignores its operands' size; else None."""
+    """Compile a call that needs special evaluation, such as `&&`, `?:` or indexing; None for others."""
     match name, operands:
         case "_&&_" | "_||_", _:
             return partial(_evaluate_and_or, name == "_||_", operands)
@@ -188,9 +188,10 @@ def _require_optional(value: Value) -> CelOptional:
 
 
 def _evaluate_and_or(decisive: bool, conditions: Iterable[Closure], run: CelRun) -> bool:
-    """Return `decisive` if any condition has that value, even if others fail; else raise the first error.
+    """Evaluate a CEL `||` chain (if `decisive` is True) or `&&` chain (if it is False).
 
-    `decisive` is True for `||` and False for `&&`. Without an error, the other value is returned.
+    An operand that decides the result overrides the errors of others. If none does, the first error is
+    raised.
     """
     failure = None
     for condition in conditions:
@@ -205,7 +206,7 @@ def _evaluate_and_or(decisive: bool, conditions: Iterable[Closure], run: CelRun)
 
 
 def _compile_macro(node: Expr, operands: Sequence[Closure], slot: int) -> Closure:
-    """The closure of a macro whose first variable is at `slot`."""
+    """Compile a macro, such as `all`. `slot` is the index of its first variable in `CelRun.variables`."""
     source, body = operands[0], operands[-1]
 
     def evaluate_opt_map(run: CelRun) -> Value:
@@ -234,7 +235,7 @@ def _compile_bind(source: Closure, body: Closure, slot: int) -> Closure:
     return bind_variable
 
 
-def compile_variable(slot: int) -> Closure:
+def compile_variable_read(slot: int) -> Closure:
     def read_variable(run: CelRun) -> Value:
         value = run.variables[slot]
         if type(value) is SelectorRuntimeError:

@@ -40,7 +40,7 @@ _NEW_LIST, _NEW_MAP, _TURN, _APPENDING_TURN = 10, 30, 3, 12
 
 
 def estimated_cost(tree: Expr) -> int:
-    """Estimate the cost of a checked tree, in the units of Kubernetes."""
+    """Estimate the CEL cost of a type-checked expression, in the API server's cost units."""
     return _estimate_node(tree, {"device": _DEVICE}).cost
 
 
@@ -76,7 +76,7 @@ def _estimate_without_operands(node: Expr, sizes: Sequence[_Size], scope: Mappin
 
 
 def _estimate_call(node: Expr, lengths: Sequence[int]) -> _Estimate:
-    """Estimate the cost of a call. Ten characters of a text cost 1, and so do four of a pattern."""
+    """Estimate a call's cost: about 1 per ten characters of a string, and 1 per four of a regex."""
     match node.name, lengths:
         case ".orValue" | ".value" | ".charAt", _:
             return _Estimate(1, _UNKNOWN)

@@ -16,7 +16,7 @@ class SelectorRuntimeError(GangerError):
 
 
 def compilation_error(text: str, *faults: tuple[int, str]) -> SelectorCompileError:
-    """Return a compile error that shows each fault (offset in `text`, message) with its source line."""
+    """Build one compile error from (offset, message) pairs, showing the source line of each."""
     shown = sorted(faults[:_MAX_FAULTS], key=lambda fault: fault[0])
     return SelectorCompileError(
         "compilation failed: " + "\n".join(_format_fault(text, *fault) for fault in shown)

@@ -29,7 +29,7 @@ CONTROL_ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
 class CelToken(NamedTuple):
-    """A token. `kind` is the name of a group of the pattern above."""
+    """A token of a CEL expression. `kind` is its category, such as `int`, `string` or `name`."""
 
     kind: str
     text: str
@@ -51,7 +51,7 @@ def tokenize(text: str) -> list[CelToken]:
 
 
 def _bad_token_length(rest: str) -> int:
-    """The length up to and including the first character that cannot continue a token."""
+    """Return the length of the invalid token that starts the text, including the offending character."""
     begun = re.match(rf"""[=&|]|["'](?:{_ESCAPE}|[^\\\n])*\\?""", rest)
     return begun.end() + 1 if begun else 1
 

@@ -55,7 +55,7 @@ def matches(run: CelRun, text: str, pattern: str) -> bool:
 
 
 def find_all(run: CelRun, text: str, pattern: str) -> Iterator[str]:
-    """The leftmost matches that do not overlap. As in Go, an empty match right behind a match is left out."""
+    """Yield all non-overlapping matches. As in Go, an empty match right after another is skipped."""
     automaton, start, last_end = _automaton_for(run, pattern), 0, -1
     while start <= len(text):
         end = automaton.end_of_match(run, text, start, anywhere=False)
@@ -73,7 +73,10 @@ class _Automaton:
         self._remembered_steps = 0
 
     def end_of_match(self, run: CelRun, text: str, start: int, *, anywhere: bool) -> int | None:
-        """Return where the preferred match from `start` ends; with `anywhere`, where any first ends."""
+        """Return the end offset of the match that begins at `start`; None if there is no match.
+
+        With `anywhere`, the match may begin later, and the earliest end is returned.
+        """
         threads: _Threads = (0,)
         restart = threads if anywhere and self._program[:1] != ["A"] else ()
         end, before = None, text[start - 1] if start else ""
@@ -98,7 +101,10 @@ class _Automaton:
         return found
 
     def _advance_threads(self, threads: _Threads, before: str, character: str) -> tuple[_Threads, bool, int]:
-        """Return the threads after `character` ("" at an edge), if a match ends before it, and the cost."""
+        """Advance the regex's active states over one character ("" at the edge of the text).
+
+        Returns the next states, whether a match ends before the character, and the cost in steps.
+        """
         pending, advanced = list(reversed(threads)), []
         seen: set[int] = set()
         while pending and pending[-1] < len(self._program):
@@ -150,7 +156,7 @@ Program: TypeAlias = list[Instruction]
 
 
 def parse_regex(pattern: str) -> tuple[Program, int]:
-    """Compile a pattern to a program, and return it with the cost in steps. Raises SelectorRuntimeError."""
+    """Compile a regex; return its instructions and the cost of compiling. Raises SelectorRuntimeError."""
     reader = _RegexParser(pattern)
     program = reader.parse_alternatives(0)
     if reader.consume(r"\)"):

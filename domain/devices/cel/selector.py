@@ -47,9 +47,10 @@ _MISSING_KEY_HINT = (
 
 
 class DeviceRead(Struct, frozen=True):
-    """A value of a device that a selector reads. Only attributes and capacities have a domain and name.
+    """A device's attribute, capacity or other field that a selector reads, with its value.
 
-    `value` is printed, a string with quotes. It is None if the device does not have it.
+    `value` is formatted for display, and None if the device lacks it. `domain` and `name` are set only for
+    attributes and capacities.
     """
 
     section: str
@@ -63,24 +64,24 @@ class DeviceRead(Struct, frozen=True):
 
 
 class SelectorMismatch(Struct, frozen=True):
-    """The `part` of a selector's text that rejects a device. It is false if `error` is None."""
+    """The sub-expression of a selector that rejects a device: it was false, or failed with `error`."""
 
     part: str
     error: str | None
     reads: tuple[DeviceRead, ...]
 
 
-def _conjuncts(node: Expr) -> list[Expr]:
-    """Split `node` into the parts that must all be true. Each part of a `cel.bind` retains the binding."""
+def _split_at_and_operators(node: Expr) -> list[Expr]:
+    """Split an expression at `&&`. A `cel.bind` around the chain is repeated around each part."""
     if node.name == "_&&_":
-        return [part for operand in node.operands for part in _conjuncts(operand)]
-    if node.is_cel_bind_macro and len(parts := _conjuncts(node.operands[1])) <= _MAX_BOUND_PARTS:
+        return [part for operand in node.operands for part in _split_at_and_operators(operand)]
+    if node.is_cel_bind_macro and len(parts := _split_at_and_operators(node.operands[1])) <= _MAX_BOUND_PARTS:
         return [replace(node, operands=(node.operands[0], part), span=part.span) for part in parts]
     return [node]
 
 
 def device_values_read(node: Expr, device: Mapping[str, Value]) -> tuple[DeviceRead, ...]:
-    """Return the device's values that `node` names, in the order of the text, without computed keys."""
+    """Return the device values that an expression reads, in source order. Computed keys are skipped."""
     reads = []
     for path in _unique_device_paths(node, device["driver"]):
         match path:
@@ -112,7 +113,7 @@ class _Outcome(NamedTuple):
 
 
 class CompiledSelector:
-    """A compiled selector. It runs once for all devices that are equal in the values that it names."""
+    """A compiled CEL device selector. Devices that are equal in the fields it reads share one result."""
 
     def __init__(self, text: str, tree: Expr) -> None:
         from ganger.domain.devices.cel.compiler import compile_tree
@@ -133,13 +134,13 @@ class CompiledSelector:
         )
 
     def cost_in_steps(self, view: DeviceView) -> int:
-        """Return the cost of a run for `view`, whether its result is cached or not."""
+        """Return the cost of evaluating the selector on a device, even if the result is cached."""
         return len(self._text) // CHARACTERS_PER_STEP + self._cached_outcome(view).steps
 
     def explain_mismatch(self, view: DeviceView) -> SelectorMismatch | None:
         """Return why the device is not selected; None if it is.
 
-        Names the first part of the `&&` chain that ends as the whole does: false, or with the same error.
+        Blames the first `&&` operand with the same result as the whole selector (false, or an error).
         """
         outcome = self._cached_outcome(view).answer
         if outcome is True:
@@ -198,7 +199,7 @@ class CompiledSelector:
 
     @cached_property
     def _selectors_of_and_parts(self) -> list["CompiledSelector"]:
-        return [CompiledSelector(self._text, part) for part in _conjuncts(self._tree)]
+        return [CompiledSelector(self._text, part) for part in _split_at_and_operators(self._tree)]
 
 
 @lru_cache(maxsize=1024)
@@ -225,7 +226,10 @@ EntryNames: TypeAlias = tuple[list[str], list[str]]
 
 
 def _unique_device_paths(tree: Expr, driver: str) -> list[_Path]:
-    """List the paths into `device` in `tree`, in order. A path ends at a computed key, except the driver."""
+    """List the key paths that an expression reads from `device`, in source order, without repeats.
+
+    A path stops before a computed key, unless that key is `device.driver`.
+    """
     return list(dict.fromkeys(_walk_device_paths(tree, {"device": ()}, driver)))
 
 
@@ -246,7 +250,7 @@ def referenced_attrs_and_capacities(tree: Expr, driver: str) -> EntryNames | Non
 
 
 def _referenced_attributes(node: Expr) -> frozenset[str] | None:
-    """The attributes whose values `node` may read, each `domain/name`; None if it may read any."""
+    """Return the `domain/name` of each attribute that an expression may read; None if it may read any."""
     names = set()
     for path in _unique_device_paths(node, driver=""):
         match path:

@@ -9,7 +9,10 @@ from ganger.domain.devices.cel.errors import SelectorRuntimeError
 
 @dataclass(frozen=True, order=True, slots=True)
 class Semver:
-    """A version that sorts by precedence. A pre-release part is ("", number) or (word, 0): numbers first."""
+    """A parsed semantic version, which compares by SemVer precedence.
+
+    A pre-release identifier is stored as ("", number) or (word, 0), so that numbers sort first.
+    """
 
     major: int
     minor: int
@@ -21,7 +24,7 @@ class Semver:
 
 @lru_cache(maxsize=1024)
 def parse_semver(text: str, normalize: bool = False) -> Semver:
-    """Parse a version, or raise SelectorRuntimeError. `normalize` allows `v`, leading zeroes and `1.2`."""
+    """Parse a version, or raise SelectorRuntimeError. `normalize` also accepts `v1.2.3`, `01.2.3`, `1.2`."""
     if normalize:
         text = _normalize_version(text)
     if not text:

@@ -15,7 +15,7 @@ _SHOWN_NAMES = {"null_type": "null", "google.protobuf.Duration": "duration", "un
 
 
 class CelType(Struct, frozen=True):
-    """A static type. A name of one capital letter is a type variable of a signature."""
+    """A compile-time CEL type. A one-letter name, such as `A`, stands for a generic type parameter."""
 
     name: str
     parameters: tuple["CelType", ...] = ()
@@ -45,7 +45,7 @@ FAULTY = CelType("!error!")
 
 
 def parse_type(text: str) -> CelType:
-    """Read a type of a signature. Colons put parameters behind a name: `map:string:list:int`."""
+    """Parse a type in colon notation: `map:string:list:int` is a map from strings to lists of ints."""
     read: list[CelType] = []
     for name in reversed(text.split(":")):
         count = {"list": 1, "optional": 1, "type": 1, "map": 2}.get(name, 0)
@@ -54,7 +54,7 @@ def parse_type(text: str) -> CelType:
 
 
 def common_type(a: CelType, b: CelType) -> CelType | None:
-    """The more general of two types that can stand for each other, else None."""
+    """Return the more general of two compatible CEL types; None if they are incompatible."""
     if UNSET in (a, b):
         return b if a == UNSET else a
     if a.is_dynamic or b.is_dynamic:
@@ -71,7 +71,7 @@ def common_type(a: CelType, b: CelType) -> CelType | None:
 
 
 def unify(declared: CelType, actual: CelType, bound: dict[str, CelType]) -> bool:
-    """Whether `actual` fits `declared`. Notes in `bound` what the variables then stand for."""
+    """Return True if an argument's type matches a declared type. Records type variables in `bound`."""
     if declared.is_type_variable:
         common = common_type(bound.get(declared.name, UNSET), actual)
         bound[declared.name] = common or FAULTY

@@ -21,7 +21,7 @@ class ExprKind(Enum):
 
 
 class Expr(Struct, frozen=True):
-    """A node of the syntax tree, with its `span` in the text and the offset `at` for errors.
+    """A syntax tree node. `span` is its range in the source, and `at` the offset that errors point to.
 
     A chain of `&&` or of `||` is one node.
     """

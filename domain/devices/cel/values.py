@@ -34,7 +34,11 @@ class UInt(int):
 
 @dataclass(frozen=True, order=True, slots=True)
 class CelQuantity:
-    """A quantity as written in `text` (empty for a sum). `integral`: Kubernetes stores it as an integer."""
+    """A Kubernetes quantity in CEL, counted in billionths.
+
+    `text` is its source text, empty for a computed value. `integral` is True if Kubernetes stores it as an
+    integer.
+    """
 
     nanos: int
     integral: bool = field(compare=False)
@@ -66,7 +70,7 @@ class TypeValue(Struct, frozen=True):
 
 
 class ValuesByDomain(dict[str, dict[str, Value]]):
-    """A device's attributes or capacities by domain. A missing domain reads as empty, but is not `in` it."""
+    """A device's attributes or capacities by domain. Looking up a missing domain gives an empty map."""
 
     def __missing__(self, domain: str) -> dict[str, Value]:
         return {}
@@ -128,7 +132,10 @@ def parse_cel_quantity(text: str) -> CelQuantity:
 
 
 def _is_int64_notation(text: str) -> bool:
-    """Return True by notation, as Quantity.AsInt64 does: for `1.5G`, but not for `1000m` or `1.5Gi`."""
+    """Return True if Go's Quantity.AsInt64 would succeed for a quantity written this way.
+
+    It does for `1.5G`, but not for `1000m` or `1.5Gi`.
+    """
     suffix = text.lstrip("+-.0123456789")
     whole, _, fraction = text.removesuffix(suffix).lstrip("+-0").partition(".")
     digits, unit = max(len(whole), 1) + len(fraction), parse_quantity(f"1{suffix}")
@@ -151,7 +158,10 @@ def equal(a: Value, b: Value) -> bool:
 
 
 def map_key(value: Value) -> Hashable:
-    """Return `value` as a dict key, with a bool in a tuple to differ from 0 and 1; None if it is no key."""
+    """Convert a CEL value to a Python dict key; None if its type cannot be a key.
+
+    A bool is wrapped in a tuple, so that it does not collide with 0 or 1.
+    """
     if type(value) is bool:
         return (value,)
     return value if type(value) in KEY_CLASSES else None
@@ -165,7 +175,7 @@ def checked_map_key(value: Value) -> Hashable:
 
 
 def sorted_entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
-    """Keys and values, sorted by key: an answer must not depend on the order in a manifest."""
+    """Return a CEL map's (key, value) pairs sorted by key, so that results do not depend on map order."""
     pairs = [(key[0] if type(key) is tuple else key, value) for key, value in mapping.items()]
     return sorted(pairs, key=lambda pair: (type_name(pair[0]), pair[0]))
 
@@ -182,7 +192,10 @@ class CostExceeded(GangerError):
 
 
 class CelRun:
-    """The state of one evaluation: the steps left, and `variables` by scope depth, with `device` at 0."""
+    """The state of one CEL evaluation: the remaining cost budget and the variables' values.
+
+    `variables` is indexed by scope depth, with `device` at 0.
+    """
 
     __slots__ = ("steps_left", "variables")
 
@@ -196,7 +209,7 @@ class CelRun:
             raise CostExceeded
 
     def spend_steps_for_size(self, value: Value, depth: int = 0) -> Value:
-        """Spend steps for the size of `value`, with all that it contains, and return it."""
+        """Charge the cost budget for the size of a value, nested items included, and return the value."""
         kind = type(value)
         self.steps_left -= 1 + len(value) // CHARACTERS_PER_STEP if kind is str or kind is bytes else 1
         if self.steps_left < 0 or depth > _MAX_VALUE_DEPTH:

@@ -31,7 +31,7 @@ class DeviceView(Struct, frozen=True):
         )
 
     def to_cel_value(self) -> dict[str, Value]:
-        """The value of `device`. Raises SelectorRuntimeError if an attribute or a capacity is invalid."""
+        """Build the CEL variable `device`. Raises SelectorRuntimeError for a bad attribute or capacity."""
         return {
             "driver": self.driver,
             "allowMultipleAllocations": self.shared,
@@ -42,7 +42,10 @@ class DeviceView(Struct, frozen=True):
     def _group_by_domain(
         self, noun: str, entries: Mapping[str, Any], read: Callable[[Any], Value]
     ) -> ValuesByDomain:
-        """Group `entries` by domain. A short name is in the driver's domain; its long form wins over it."""
+        """Parse attributes or capacities, and group them by domain.
+
+        A name without a domain is in the driver's domain. If both forms exist, the qualified name wins.
+        """
         domains = ValuesByDomain()
         for qualified in sorted(entries):
             domain, _, name = qualified.rpartition("/")
@@ -85,7 +88,7 @@ def _parse_capacity(entry: Mapping[str, Any]) -> Value:
 
 @lru_cache(maxsize=1024)
 def _parse_canonical_quantity(text: str) -> Value:
-    """Parse the canonical form of `text`, which the API server stores: `isInteger` depends on the form."""
+    """Parse a quantity in the canonical form that the API server stores, since `isInteger` depends on it."""
     try:
         return parse_cel_quantity(canonical_quantity(text))
     except ValueError as error:

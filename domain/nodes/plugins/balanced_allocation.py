@@ -10,7 +10,7 @@ from ganger.domain.nodes.plugins.score_plugin import UsageScore
 
 
 class NodeResourcesBalancedAllocation(UsageScore):
-    """Source: kube-scheduler 1.37, NodeResourcesBalancedAllocation."""
+    """Prefers nodes whose cpu and memory are used evenly, like this plugin of kube-scheduler 1.37."""
 
     name = "NodeResourcesBalancedAllocation"
     weight = "balanced_allocation"
@@ -37,12 +37,11 @@ class NodeResourcesBalancedAllocation(UsageScore):
 
 
 def _balance_scores(load: ScoreInput) -> NDArray[np.int64]:
-    """Score how evenly cpu and memory are used, before and after the Pod: shape (2, n).
+    """Score how evenly each node's cpu and memory are used, before and after adding the Pod: shape (2, n).
 
-    The operations are those of Kubernetes in floating point, in its order, since their result is cut: what
-    comes out just below a whole number loses a point.
-
-    A score is 100 less half the gap between the two percentages; 100 where a node lacks one of them.
+    A score is 100 minus half the gap between the two percentages; 100 if a node has no cpu or no memory. The
+    floating-point operations are in Kubernetes' order, because truncation can turn a rounding error into a
+    point.
     """
     cpu, memory = np.minimum(to_float_array(load.used) / to_float_array(load.divisor)[:, np.newaxis], 1)
     deviation: NDArray[np.float64] = np.abs((cpu - memory) / 2) * load.both

@@ -31,7 +31,11 @@ _DEFAULT_SCORES: Final = ("balanced_allocation", "image_locality", "node_resourc
 
 @lru_cache(maxsize=64)
 def with_gpu_packing(profile: Profile) -> Profile:
-    """Return `profile` with this score added, and with its weights scaled to the three ranks."""
+    """Return the profile with the GPU packing score added.
+
+    Weights are scaled so that packing outranks the default scores, but not Pod preferences or configured
+    scores.
+    """
     weights, default = asdict(profile.weights), DEFAULT_PROFILE
     last = {name for name in _DEFAULT_SCORES if weights[name] == getattr(default.weights, name)}
     if (profile.strategy, profile.resources) != (default.strategy, default.resources):
@@ -46,7 +50,7 @@ def with_gpu_packing(profile: Profile) -> Profile:
 
 
 def packing_scores(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points | int = 0) -> Points:
-    """The points of `rows` for one more Pod of `shape`, once `placed` others are there."""
+    """Score nodes higher the fewer GPUs they have free, with `placed` equal Pods added first."""
     gpu_requests = usage.request_vector(shape).gpus
     if not gpu_requests:
         return (~usage.columns.has_gpus[rows]).astype(np.int64)

@@ -14,17 +14,17 @@ _MAX_PER_IMAGE = 1000 * _MEBIBYTE
 
 
 class ImageLocality(FactsScore):
-    """Source: kube-scheduler 1.37, ImageLocality."""
+    """Prefers nodes that already have a Pod's container images, as in kube-scheduler 1.37."""
 
     name = "ImageLocality"
     weight = "image_locality"
     relative = False
 
     def raw_scores(self, columns: NodeColumns, shape: PodShape) -> Points:
-        """Return the final points of each node: they need no normalizing.
+        """Score each node from 0 to 100 by the size of the Pod's images that it already has.
 
-        An image counts with its size times the share of all nodes that have it, also of those outside of a
-        placement, so that Pods do not crowd where it happens to be.
+        Each image's size is scaled by the share of all cluster nodes that have it, so that Pods do not crowd
+        onto the few nodes with a rare image.
         """
         present: dict[int, int] = {}
         for image in shape.images:

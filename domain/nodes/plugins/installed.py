@@ -28,12 +28,12 @@ def set_plugin_loader(loader: Loader) -> None:
 
 
 def install(plugin: Plugin) -> None:
-    """Let configurations enable `plugin` by its name, in place of another one with that name."""
+    """Register a third-party plugin under its name, replacing any earlier one of that name."""
     _INSTALLED[plugin.name] = plugin
 
 
 def installed(name: str) -> "Plugin | None":
-    """The plugin of another package with this name, None if there is none. Raises PluginError."""
+    """Return the named third-party plugin, or None. Raises PluginError if it fails to load."""
     if name not in _INSTALLED:
         for loader in _LOADERS:
             if (found := loader(name)) is not None:
@@ -42,7 +42,7 @@ def installed(name: str) -> "Plugin | None":
 
 
 def require_plugin(name: str) -> Plugin:
-    """The plugin that a configuration adds by this name. Raises PluginError if it cannot be used."""
+    """Return the named third-party plugin. Raises PluginError if it is missing or fails to load."""
     plugin = installed(name)
     if plugin is None:
         raise PluginError(

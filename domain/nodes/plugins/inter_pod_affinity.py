@@ -24,7 +24,7 @@ _MAX_LISTED = 3
 
 
 class InterPodAffinity(TopologyFilter, TopologyScore):
-    """Source: kube-scheduler 1.37, InterPodAffinity."""
+    """Filters and scores nodes by Pod affinity and anti-affinity, as in kube-scheduler 1.37."""
 
     name = "InterPodAffinity"
     cause = "affinity"
@@ -50,8 +50,11 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
             yield (RefList((other,)), f" on {pod.node} must not run in the same ", whom)
 
     def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
-        """The nodes that are ruled out by the affinity and anti-affinity that are required, in that order,
-        and then by the anti-affinity of Pods that run."""
+        """Return the rejected nodes, each with the first rule that it fails.
+
+        The order is: the Pod's required affinity, its required anti-affinity, the anti-affinity of running
+        Pods.
+        """
         far = ~_nodes_meeting_affinity(counts, size)
         avoided = _nodes_near_matching_pods(counts.avoided, size) & ~far
         repelled = _nodes_near_matching_pods(counts.repelled.values(), size) & ~far & ~avoided
@@ -101,7 +104,7 @@ def _normalize_scores(liked: Points, least: int, most: int) -> Points:
 
 
 def _find_anti_affine_pod(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
-    """The first Pod on a node that has an anti-affinity to `peer`, with that term."""
+    """Return the first placed Pod whose anti-affinity matches the given Pod, with the term; or None."""
     labels = {node.name: node.labels for node in cluster.nodes}
     for pod in cluster.pods_with_rules:
         for term in () if pod.peer.terms is None else pod.peer.terms.anti_affinity:
@@ -117,7 +120,7 @@ def _pod_term_text(term: PodTerm) -> str:
 
 
 def _nodes_meeting_affinity(counts: TopologyCounts, size: int) -> Mask:
-    """Return the nodes that meet the required affinity, or that may get the first Pod of a series."""
+    """Return a mask of the nodes that satisfy the Pod's required affinity to other Pods."""
     fit = np.ones(size, dtype=np.bool_)
     begins = _is_first_self_affine_pod(counts)
     for tally in counts.needed:
@@ -128,7 +131,7 @@ def _nodes_meeting_affinity(counts: TopologyCounts, size: int) -> Mask:
 def _is_first_self_affine_pod(counts: TopologyCounts) -> bool:
     """Return whether the Pod matches its own required affinity, and no matching Pod is placed yet.
 
-    Such a first Pod of a series may go to any node that has the topology labels.
+    Such a Pod may go to any node that has the topology labels.
     """
     return counts.first and not any(tally.by_domain.any() for tally in counts.needed)
 

@@ -33,7 +33,7 @@ _MAX_LISTED = 3
 
 
 class NodeAffinityPlugin(NodeFilter, FactsScore):
-    """Source: kube-scheduler 1.37, NodeAffinity."""
+    """Filters and scores nodes by nodeSelector and node affinity, as in kube-scheduler 1.37."""
 
     name = "NodeAffinity"
     cause = "affinity"
@@ -51,7 +51,7 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
         )
 
     def describe_blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
-        """Return the first selected label that `node` lacks, or that it meets no required term."""
+        """Describe how `node` fails the Pod's nodeSelector or node affinity; None if it matches."""
         for key, value in shape.node_selector:
             if key not in node.labels:
                 return NodeTrait("lacks", f"the label {key}={value}")
@@ -63,9 +63,9 @@ class NodeAffinityPlugin(NodeFilter, FactsScore):
         return ~nodes_selected_by_pod(columns, shape)
 
     def prefilter_node_names(self, shape: PodShape) -> frozenset[str] | None:
-        """The nodes that required terms name, if every term is about names; else None.
+        """Return the node names that the required affinity allows; None unless every term names nodes.
 
-        Empty if no term can be met, whatever nodes there are: they contradict themselves.
+        The set is empty if every term contradicts itself.
         """
         names = [_node_names_allowed_by(term) for term in shape.required or ()]
         if not names or None in names:
@@ -123,7 +123,7 @@ def _describe_missing_label(
 
 
 def _node_names_allowed_by(term: SelectorTerm) -> frozenset[str] | None:
-    """The names that `term` allows; None if it is not about names."""
+    """Return the node names that a selector term allows; None if it lists no names to match."""
     pins = [
         frozenset(field.values)
         for field in term.fields

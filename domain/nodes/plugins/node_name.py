@@ -9,7 +9,7 @@ from ganger.domain.nodes.plugins.plugin import NodeFilter
 
 
 class NodeName(NodeFilter):
-    """Source: kube-scheduler 1.37, NodeName."""
+    """Filters out all nodes but the one in a Pod's `spec.nodeName`, as in kube-scheduler 1.37."""
 
     name = "NodeName"
     cause = "affinity"

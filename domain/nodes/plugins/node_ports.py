@@ -15,7 +15,7 @@ REASON = "node(s) didn't have free ports for the requested pod ports"
 
 
 class NodePorts(UsageFilter):
-    """Source: kube-scheduler 1.37, NodePorts."""
+    """Filters out nodes on which a Pod's host ports are in use, as in kube-scheduler 1.37."""
 
     name = "NodePorts"
     cause = "ports"

@@ -30,7 +30,7 @@ _SCALE = 10
 
 
 class NodeResourcesFit(UsageFilter, UsageScore):
-    """Source: kube-scheduler 1.37, NodeResourcesFit."""
+    """Filters and scores nodes by their free resources, as in kube-scheduler 1.37."""
 
     name = "NodeResourcesFit"
     cause = "resources"
@@ -48,9 +48,9 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         return False
 
     def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
-        """The nodes without room for one more Pod of `shape`, with all that is short.
+        """Return the nodes that have too little free for the Pod, listed by insufficient resource.
 
-        Preemption cannot help where a request that is short exceeds the whole node.
+        A node is marked unresolvable by preemption if the request exceeds its whole allocatable amount.
         """
         ask = usage.request_vector(shape)
         reasons: dict[str, Mask] = {insufficient_text(PODS): usage.free(usage.columns.column[PODS]) < 1}
@@ -101,7 +101,7 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         return mean
 
     def score_single_node(self, load: ScoreInputAt, profile: Profile) -> int | None:
-        """Score one node by the default strategy; None if `profile` has another."""
+        """Score one node by LeastAllocated on cpu and memory; None if the profile scores differently."""
         if not _uses_default_strategy(profile):
             return None
         cpu = max(load.cpu - load.scored_cpu, 0) * 100 // max(load.cpu, 1)
@@ -120,7 +120,7 @@ def _uses_default_strategy(profile: Profile) -> bool:
 
 
 def _least_allocated_score(load: ScoreInput) -> AmountArray:
-    """The mean share of cpu and memory that is left, in percent: what most profiles have."""
+    """Return each node's LeastAllocated score: the mean percentage of cpu and memory left free."""
     cpu, memory = _percent_left(load.allocatable, load.scored, load.divisor)
     # The share of a resource that a node has none of is 0, so that the sum is the other one's.
     mean: AmountArray = (cpu + memory) >> load.both
@@ -128,7 +128,7 @@ def _least_allocated_score(load: ScoreInput) -> AmountArray:
 
 
 def _resource_score(allocatable: AmountArray, asked: AmountArray, profile: Profile) -> NDArray[np.int64]:
-    """The score of one resource; of no meaning where there is none of it."""
+    """Score each node's utilization of one resource. Meaningless for nodes without that resource."""
     if profile.strategy == LEAST_ALLOCATED:
         return _percent_left(allocatable, asked, np.maximum(allocatable, 1)).astype(np.int64)
     percent = np.minimum(asked, allocatable) * 100 // np.maximum(allocatable, 1)
@@ -145,7 +145,7 @@ def _percent_left(allocatable: AmountArray, asked: AmountArray, divisor: AmountA
 
 @lru_cache(maxsize=64)
 def _scores_by_utilization(points: tuple[CurvePoint, ...]) -> NDArray[np.int64]:
-    """The scores for 0 to 100 percent: level before the first point and after the last."""
+    """Interpolate the RequestedToCapacityRatio curve into a table of scores for 0 to 100 percent."""
     scores = np.full(101, points[-1].score * _SCALE, dtype=np.int64)
     scores[: points[0].utilization + 1] = points[0].score * _SCALE
     for left, right in pairwise(points):

@@ -12,7 +12,7 @@ CORDON = Taint(CORDON_KEY, "", NO_SCHEDULE)
 
 
 class NodeUnschedulable(NodeFilter):
-    """Source: kube-scheduler 1.37, NodeUnschedulable."""
+    """Filters out cordoned nodes, unless the Pod tolerates the cordon, as in kube-scheduler 1.37."""
 
     name = "NodeUnschedulable"
     cause = "cordons"

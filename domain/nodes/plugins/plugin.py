@@ -22,7 +22,7 @@ from ganger.domain.nodes.verdict import FilterVerdict, unresolvable_verdict
 
 
 class PodOnNode(NamedTuple):
-    """A Pod that has rules about other Pods, and its node. `pod` is `namespace/name`."""
+    """A Pod with affinity or anti-affinity rules, and its node. `pod` is `namespace/name`."""
 
     pod: str
     node: str
@@ -30,7 +30,7 @@ class PodOnNode(NamedTuple):
 
 
 class ClusterFacts(NamedTuple):
-    """The input of `Filter.explain`: `nodes` by name, the Pods with rules, the labels of namespaces."""
+    """The input of `Filter.explain`: the sorted nodes, Pods with affinity rules, namespace labels."""
 
     nodes: Sequence[NodeFacts]
     pods_with_rules: Iterable[PodOnNode] = ()
@@ -62,8 +62,8 @@ class Filter(ABC):
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` cannot have a Pod of `shape`, even if no other Pod were there.
 
-        This is the queueing hint: a refused Pod is not tried again for a change on such a node, and it
-        is tried again when a node stops to be one.
+        This is the queueing hint: a refused Pod is not tried again for a change on such a node, but it is
+        tried again when a node is no longer ruled out.
         """
         return False
 
@@ -78,7 +78,7 @@ class Filter(ABC):
 class NodeFilter(Filter):
     """A filter that reads the Pod and the facts of one node, and nothing else.
 
-    No eviction can help against it, and only a change of the node itself can.
+    Preemption cannot make a node pass such a filter; only a change of the node can.
     """
 
     reason: ClassVar[str]
@@ -106,47 +106,48 @@ class NodeFilter(Filter):
         )
 
     def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
-        """The nodes that `rules_out` refuses; a filter can have a faster way for all nodes at once."""
+        """Return a mask of the nodes that this filter rejects. Subclasses may override it for speed."""
         return np.array([self.rules_out(node, shape) for node in columns.facts], dtype=np.bool_)
 
     def prefilter_node_names(self, shape: PodShape) -> frozenset[str] | None:
         """Return the names of the only nodes to consider, as PreFilter does; None for all.
 
-        Filters of other packages are not asked.
+        Called only on built-in filters, not on third-party plugins.
         """
         return None
 
     def verdict(self, columns: NodeColumns, shape: PodShape) -> FilterVerdict:
-        """The refused nodes with the reason."""
+        """Return the nodes that this filter rejects for the Pod, with the reason."""
         return unresolvable_verdict(self.name, self.reason, self.refused_nodes(columns, shape))
 
 
 class UsageFilter(Filter):
-    """A filter that also reads what Pods use on the node: a Pod changes the answer for its own node only."""
+    """A filter that also reads a node's usage. Placing a Pod changes the result for that node only."""
 
     @abstractmethod
     def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
-        """The refused nodes with the reasons."""
+        """Return the nodes that this filter rejects for the Pod, with the reasons."""
 
     @abstractmethod
     def exclude_refused_nodes(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
-        """Clear in the mask `nodes` those that `verdict` refuses."""
+        """Remove the nodes that this filter rejects from the mask `nodes`, in place."""
 
 
 class TopologyFilter(Filter):
-    """A filter that reads the Pods in the whole topology domain of a node. Any Pod can change any node.
+    """A filter that reads the Pods in a node's whole topology domain.
 
-    It refuses nothing where it is disabled: `TopologyCounts` leaves its rules out.
+    One placement can thus affect any node. If the plugin is disabled, `TopologyCounts` omits its rules, and
+    all nodes pass.
     """
 
     @abstractmethod
     def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
-        """Return which of the `size` nodes are refused, with the reasons."""
+        """Return the nodes that this filter rejects, with the reasons. `size` is the number of nodes."""
 
     @abstractmethod
     def exclude_refused_nodes(self, nodes: Mask, counts: TopologyCounts) -> None:
-        """Clear in the mask `nodes` those that `verdict` refuses."""
+        """Remove the nodes that this filter rejects from the mask `nodes`, in place."""
 
     @abstractmethod
     def allows_node(self, row: int, counts: TopologyCounts) -> bool:
-        """Whether `verdict` does not refuse the node in `row`."""
+        """Return whether the node at index `row` passes this filter."""

@@ -25,7 +25,7 @@ _DECIMAL_CONTEXT = Context(prec=40)
 
 
 class PodTopologySpread(TopologyFilter, TopologyScore):
-    """Source: kube-scheduler 1.37, PodTopologySpread; KEP-895, KEP-3022, KEP-3094."""
+    """Filters and scores by spread constraints, as in kube-scheduler 1.37 (KEP-895, 3022, 3094)."""
 
     name = "PodTopologySpread"
     cause = "topology"
@@ -91,7 +91,7 @@ def _nodes_over_max_skew(spread: SpreadCounts) -> Mask:
 
 
 def _domains_over_max_skew(spread: SpreadCounts) -> Mask:
-    """Return whether the Pod would exceed `maxSkew` in each domain; a last True stands for no domain."""
+    """Return a mask of the domains where the Pod would exceed `maxSkew`, plus True for unlabelled nodes."""
     constraint, tally = spread.constraint, spread.tally
     pod_counts = tally.by_domain.take(spread.eligible)
     fewest = 0 if len(pod_counts) < constraint.least_domains else int(pod_counts.min(initial=2**62))
@@ -101,7 +101,7 @@ def _domains_over_max_skew(spread: SpreadCounts) -> Mask:
 
 
 def _spread_scores(counts: TopologyCounts, compared: Rows, weights: list[float]) -> Points:
-    """The scores of the nodes in `compared`, given the `weights` of their domains for each constraint."""
+    """Score the given nodes from 0 to 100: the fewer matching Pods in their domains, the higher."""
     crowding = np.zeros(len(compared))
     for spread, weight in zip(counts.soft, weights, strict=True):
         crowding += spread.tally.by_node.take(compared) * weight + (spread.constraint.max_skew - 1)
@@ -123,5 +123,5 @@ def _count_domains(spread: SpreadCounts, rows: Rows) -> int:
 
 @lru_cache(maxsize=1024)
 def _topology_weight(domains: int) -> float:
-    """ln(domains + 2), rounded to the nearest on every machine, which `math.log` does not promise."""
+    """Return ln(domains + 2), computed with Decimal since `math.log` may differ between machines."""
     return float(Decimal(domains + 2).ln(_DECIMAL_CONTEXT))

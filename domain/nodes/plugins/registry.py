@@ -93,13 +93,13 @@ def any_plugin_reads_pod_labels(added: Iterable[str]) -> bool:
 
 
 def filter_named(name: str) -> Filter | None:
-    """The filter of this name, None if there is none here, or none that can be used."""
+    """Return the built-in or third-party filter of this name; None if it is missing or fails to load."""
     plugin = _BY_NAME.get(name) or _try_load_plugin(name)
     return plugin if isinstance(plugin, Filter) else None
 
 
 def _try_load_plugin(name: str) -> "Plugin | None":
-    """The plugin of another package; None if it cannot be used, so that a log can be read without it."""
+    """Load a third-party plugin; None on failure, so that an event log stays readable without it."""
     try:
         return installed(name)
     except PluginError:

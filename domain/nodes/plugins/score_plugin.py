@@ -30,7 +30,7 @@ class Score(ABC):
 
 
 class FactsScore(Score):
-    """A score that reads the Pod and the facts of nodes, whatever runs on them."""
+    """A score that depends only on the Pod and on node properties, not on the Pods running there."""
 
     relative: ClassVar[bool] = True
     """Whether a node's points depend on the other feasible nodes."""
@@ -43,12 +43,12 @@ class FactsScore(Score):
         """Return the score of each node before normalizing, shape (N,)."""
 
     def points(self, raw: Points) -> Points:
-        """The points of the feasible nodes, given the `raw` numbers of all of them."""
+        """Normalize the raw scores of all feasible nodes to points from 0 to 100."""
         return raw
 
 
 class NodeScore(FactsScore):
-    """A score of another package: it reads the Pod and the facts of one node, and nothing else."""
+    """Base class of third-party scores, which read only the Pod and the properties of one node."""
 
     relative = False
 
@@ -73,11 +73,11 @@ class UsageScore(Score):
 
     @abstractmethod
     def points(self, load: ScoreInput, ask: RequestVector, profile: Profile) -> AmountArray:
-        """The points of n nodes, shape (n,)."""
+        """Return each node's score from 0 to 100, given its resource usage and the Pod's requests."""
 
     @abstractmethod
     def score_single_node(self, load: ScoreInputAt, profile: Profile) -> int | None:
-        """Return the points of one node; None if only `points` can compute them."""
+        """Return one node's score without numpy; None if the profile needs the array version."""
 
 
 class TopologyScore(Score):
@@ -85,9 +85,9 @@ class TopologyScore(Score):
 
     @abstractmethod
     def make_scorer(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
-        """Return a function that gives the current points of `rows`, which are all feasible nodes.
+        """Return a function that scores the feasible nodes by the current Pod counts of their domains.
 
-        It follows `counts` as Pods are placed. None stands for no difference between nodes.
+        The function sees later placements, and returns None if all nodes score the same.
         """
 
 
@@ -95,7 +95,7 @@ Numbers = NDArray[np.int64]
 
 
 def normalize_scores_with(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
-    """Return `score(raw, least, most)`, through a lookup table if the range of `raw` is small."""
+    """Normalize raw scores with the given function, through a lookup table if their range is small."""
     if len(raw) == 0:
         return raw
     least, most = int(raw.min()), int(raw.max())

@@ -32,7 +32,7 @@ _NOT_READY = {
 
 
 class TaintToleration(NodeFilter, FactsScore):
-    """Source: kube-scheduler 1.37, TaintToleration."""
+    """Filters and scores nodes by the taints that a Pod does not tolerate, as in kube-scheduler 1.37."""
 
     name = "TaintToleration"
     cause = "taints"
@@ -82,7 +82,7 @@ class TaintToleration(NodeFilter, FactsScore):
 
 
 def describe_untolerated_taints(node: NodeFacts, tolerations: Sequence[Toleration]) -> NodeTrait | None:
-    """Describe the untolerated taints of `node`, if any. A cordon's is left to NodeUnschedulable."""
+    """Describe the untolerated taints of `node`, ignoring that of a cordon; None if there are none."""
     keys = {
         taint.key: taint
         for taint in node.taints

@@ -26,7 +26,7 @@ def pod_group_key_of_job_pod(pod: TrimmedPod) -> str | None:
 
 
 class DefaultGroups:
-    """Tracks the PodGroups that a Job gets by default. `groups` are the keys and manifests so far."""
+    """Tracks the PodGroups that Jobs get by default, and Job Pods seen before their PodGroup."""
 
     def __init__(self, journal: Journal, groups: Iterable[tuple[str, bytes]]) -> None:
         self._keys = {key for key, body in groups if _is_default_group_of_job(body)}
@@ -40,7 +40,7 @@ class DefaultGroups:
         return key in self._keys
 
     def put_group(self, key: str, body: bytes) -> list[TrimmedPod]:
-        """Record a PodGroup. If it is a default one, return its Pods that were seen before it."""
+        """Record a PodGroup. If it is a Job's default group, return the Pods observed before it."""
         early = [pod for name in sorted(self._early_in.pop(key, ())) if (pod := self._early.pop(name))]
         if not _is_default_group_of_job(body):
             self._keys.discard(key)
@@ -99,7 +99,7 @@ def _is_default_group_of_job(body: bytes) -> bool:
 
 
 class GroupChange(NamedTuple):
-    """The PodGroup `key` as it is now; `body` is None if it does not exist."""
+    """The new state of a derived PodGroup. `body` is its manifest; None if the group does not exist."""
 
     key: str
     uid: str = ""
@@ -115,7 +115,7 @@ class _NamedGang(NamedTuple):
 
 
 class WorkloadGroups:
-    """Derives PodGroups from 1.35's Workloads. Its methods return the groups that a change affects."""
+    """Derives PodGroups from the Workloads of Kubernetes 1.35, and from the Pods that refer to them."""
 
     def __init__(self, journal: Journal) -> None:
         self._workloads = journal.open_dict("alphaWorkloads", str, dict[str, Any])
@@ -151,7 +151,7 @@ class WorkloadGroups:
                 yield GroupChange(key)
 
     def put_workload(self, key: str, body: msgspec.Raw | None) -> list[GroupChange]:
-        """Record a Workload's stored manifest, None if it is gone, and return its groups."""
+        """Record a Workload's manifest (None if deleted), and return the changes to its PodGroups."""
         workload = None if body is None else msgspec.json.decode(body)
         if workload is not None and alpha_version_of(workload["metadata"].get("annotations")) == V1ALPHA1:
             self._workloads[key] = workload

@@ -25,9 +25,9 @@ _ASSUMED_SCHEDULER: Final = "ganger"
 
 
 class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A Pod of `group`. The fields and their order are in users' stores.
+    """The fields of a Pod that determine its gang's minimum and topology. Persisted in this order.
 
-    Of the Pods of other schedulers, only those are members that are pending or have `succeeded`.
+    Pods of other schedulers are tracked only if they are pending or have succeeded.
     """
 
     group: str
@@ -62,7 +62,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def was_placed(self) -> bool:
-        """Whether the Pod has got a node, and was not taken from it."""
+        """Whether the Pod has finished, or is bound to a node and not terminating."""
         return self.succeeded or self.failed or (self.is_bound and not self.is_terminating)
 
     @property
@@ -81,7 +81,7 @@ def owner_uid_of(pod: TrimmedPod) -> str:
 
 
 def owner_and_uid_of(pod: TrimmedPod) -> tuple[str | None, str]:
-    """The owner and its uid. A Pod that its Job has left as an orphan still has them in its labels."""
+    """Return the Pod's owner as `Kind/name`, and its uid. An orphaned Job Pod has both in its labels."""
     owner, labels = controlling_owner(pod.metadata.owner_references), pod.metadata.labels or {}
     if owner is None and JOB_NAME in labels and JOB_UID in labels:
         return f"Job/{labels[JOB_NAME]}", labels[JOB_UID]
@@ -136,7 +136,7 @@ def to_gang_member(pod: TrimmedPod, group: str | None, schedules: Sequence[str])
 
 
 class GangMembers:
-    """The members of all gangs. Equal ones are grouped, so that no lookup is slower for a larger gang."""
+    """An index of the member Pods of all gangs. Equal members are grouped, to make large gangs cheap."""
 
     def __init__(self, journal: Journal) -> None:
         self._members = journal.open_dict("gangMembers", str, GangMember)
@@ -152,7 +152,7 @@ class GangMembers:
         return iter(self._pods)
 
     def pod_keys_by_member(self, group: str) -> Mapping[GangMember, set[str]]:
-        """Return the keys of the Pods of `group`, grouped by equal members without creation times."""
+        """Return the keys of a gang's Pods, grouped by member data that is equal but for creation time."""
         return self._pods.get(group, {})
 
     def get(self, pod: str) -> GangMember | None:
@@ -168,7 +168,7 @@ class GangMembers:
         return pod in self._left
 
     def put(self, pod: str, member: GangMember | None) -> list[str]:
-        """Record the member that `pod` is now; return the groups that must be recomputed."""
+        """Store a Pod's gang membership (None removes it); return the groups that must be recomputed."""
         before = self._members.get(pod)
         if before == member:
             return []
@@ -189,7 +189,7 @@ class GangMembers:
     def _may_change_gang(self, changed: GangMember) -> bool:
         """Return whether adding or removing this member can change a gang that has pending Pods.
 
-        One more or less of the same changes nothing for a gang without leaders or succeeded Pods.
+        If an equal member is present, that matters only in a gang with leaders or succeeded Pods.
         """
         members = self.pod_keys_by_member(changed.group)
         is_news = len(members.get(changed.without_creation_time, ())) <= 1
@@ -210,10 +210,10 @@ class GangMembers:
         return self.put(pod, None)
 
     def pop_stale_members(self, group: str) -> list[str]:
-        """Take out the Pods that must not count for the pending members of `group`, and return them.
+        """Remove the Pods left over from an earlier run of a gang, and return their keys.
 
-        They are terminating, or their job was made again and the garbage collector has not reached them yet.
-        While no member is pending they stay, so that a gang which is preempted or deleted is still one.
+        These are terminating Pods, and Pods of a job that was since recreated. They are removed only once a
+        member is pending, so that a preempted or deleted gang stays a gang.
         """
         members = self.pod_keys_by_member(group)
         pending = [each for each in members if each.is_pending]
@@ -262,7 +262,7 @@ class GangMembers:
 
 
 class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A Pod that has not ended and is not terminating. The fields and their order are in users' stores."""
+    """A Pod that has not ended and is not terminating. Persisted: do not change or reorder fields."""
 
     group: str
     priority: int
@@ -278,7 +278,7 @@ def to_present_pod(group: str, pod: TrimmedPod) -> PresentPod | None:
 
 
 class PresentPods:
-    """The present Pods of all gangs. Equal ones are counted, so no lookup is slower for a larger gang."""
+    """An index, by gang, of the Pods that have not ended and are not terminating."""
 
     def __init__(self, journal: Journal) -> None:
         self._pods = journal.open_dict("presentPods", str, PresentPod)
@@ -291,7 +291,7 @@ class PresentPods:
         return self._counts.get(group, ())
 
     def put(self, key: str, pod: PresentPod | None) -> list[str]:
-        """Record a Pod, None if it is gone; return the groups that have gained or lost a kind of Pod."""
+        """Record a Pod (None if gone); return the gangs whose set of Pod owners and priorities changed."""
         before = self._pods.get(key)
         if before == pod:
             return []

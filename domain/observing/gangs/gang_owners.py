@@ -43,9 +43,10 @@ _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 
 
 class PodWave(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`size` Pods that are made at once. The fields and their order are in users' stores.
+    """A batch of Pods that a job creates at the same time. Persisted: do not change or reorder fields.
 
-    A later wave has `jobs`: `Job/train-workers` if it begins with the Pods of `Job/train-workers-0`.
+    `jobs` is empty for the first batch. For a later one it is the name prefix of its Jobs, such as
+    `Job/train-workers` for `Job/train-workers-0`.
     """
 
     size: int
@@ -53,7 +54,7 @@ class PodWave(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def pod_creation_waves_of(job: ParsedJob, metadata: TrimmedMetadata) -> tuple[PodWave, ...]:
-    """Return the waves of a job; none if it makes all Pods at once, cannot be queued, or is invalid."""
+    """Return the batches in which a job creates Pods; empty if all at once, not queueable, or invalid."""
     facts, is_queued = job.facts, metadata.owner_references or _QUEUE_LABEL in (metadata.labels or ())
     if not is_queued or facts is None or facts.order is None or facts.order.needs_only_node:
         return ()
@@ -68,9 +69,10 @@ _LEADER_WORKER_SET: Final = LeaderWorkerSetReader.declared.name
 
 
 class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The Pod counts and times (RFC 3339) of a batch Job. `gang` is the key that its template names.
+    """The Pod counts and times (RFC 3339) of a batch Job.
 
-    `parallelism` is 0 if it makes no Pods now. `completions` are without the indexes that have failed.
+    `gang` is the key of the gang that its Pod template names. `parallelism` is 0 while it creates no Pods.
+    `completions` excludes failed indexes.
     """
 
     gang: str | None
@@ -87,7 +89,10 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The most Pods of its gang that had got a node together with its own, in this run."""
 
     def merged_with_earlier(self, before: "BatchJobProgress") -> "BatchJobProgress":
-        """Merge in what `before` knew of this Job. A suspension ends its run, unless indexes failed."""
+        """Return this progress with the history from an earlier observation of the same Job.
+
+        Suspending the Job resets its count of placed Pods, unless indexes have failed.
+        """
         return replace(
             self,
             is_followed=self.is_followed or before.is_followed,
@@ -96,20 +101,21 @@ class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
         )
 
     def has_started_with_minimum(self, minimum: int) -> bool:
-        """Whether this run has started with `minimum` Pods.
+        """Return whether the Job's current run once had at least `minimum` Pods placed.
 
-        If that could not be seen, its traces must do: ganger gives a Pod a node only with its whole gang.
+        If its start was not observed, one placed Pod or `minimum` failed indexes count as proof, since ganger
+        places only whole gangs.
         """
         has_traces = self.placed > 0 or self.failed_indexes >= minimum
         return self.placed >= minimum or (has_traces and not self.is_followed)
 
     @property
     def may_have_shrunk(self) -> bool:
-        """Whether it can run with fewer Pods than it began with, although none has succeeded."""
+        """Whether the Job may now want fewer Pods: it was scaled down, lost indexes, or was seen late."""
         return self.was_scaled_down or self.failed_indexes > 0 or not self.is_followed
 
     def count_wanted_pods(self, succeeded: int) -> int:
-        """Count the Pods that the Job wants at once if at least `succeeded` have; its own count lags."""
+        """Count the Pods that the Job wants running, using `succeeded` if its own success count lags."""
         return wanted_pods_after_successes(self.parallelism, self.completions, max(succeeded, self.succeeded))
 
 
@@ -145,7 +151,7 @@ class GangOwners:
             self._add_to_indexes(name, self._owners[name])
 
     def put(self, kind: str, key: str, source: Source | None, job: ParsedJob | None) -> list[GangOwner]:
-        """Record a job, None if it is gone. If it has changed, return its old and its new state."""
+        """Record a job (None if deleted). Return its old and new records if they differ, else nothing."""
         before, owner = (
             self._owners.get((kind, key)),
             None if source is None else _parse_owner(kind, source, job),
@@ -195,7 +201,7 @@ class GangOwners:
         return None if owner is None else owner.progress
 
     def follower_spec_of(self, leader: Leader, owner_uid: str) -> FollowerSpec | None:
-        """Return how the followers of `leader` are made; None if it has none, or its job is unknown."""
+        """Return the spec of the Pods created after a leader Pod; None if none, or the job is unknown."""
         owner = (
             self._owners.get((_LEADER_WORKER_SET, leader.of_set))
             if leader.of_set
@@ -219,7 +225,7 @@ class GangOwners:
         return (owner.preference for owner in self.owner_chain(uid) if owner.preference)
 
     def shrinks_inferred_gang(self, owner: GangOwner) -> bool:
-        """Whether `owner`, or one above it, makes the gang of a Workload smaller."""
+        """Return whether a job or one of its owners creates Pods in waves, or opts out of gangs."""
         return any(
             each.stages or each.declines_gang for each in (owner, *self.owner_chain(owner.parent or ""))
         )
@@ -259,7 +265,7 @@ class _Workload(_AnyJob, kw_only=True):
 
 
 def _parse_owner(kind: str, source: Source, job: ParsedJob | None) -> GangOwner | None:
-    """Parse a job or Workload; None if it affects no gang, or is invalid, which `why` reports."""
+    """Parse a job or Kueue Workload into a GangOwner; None if it is invalid or affects no gang."""
     if job is None and kind != KUEUE_WORKLOAD.name:
         return None
     try:
@@ -294,7 +300,10 @@ def _count_pods_not_admitted(workload: _Workload) -> int:
 
 
 def _with_job_progress(owner: GangOwner, job: ParsedJob, metadata: TrimmedMetadata) -> GangOwner | None:
-    """Add a Job's progress, even if its containers are unreadable: its gang must still start whole."""
+    """Return `owner` with the Pod counts of its batch Job; None if they cannot be parsed.
+
+    Invalid containers are ignored, since the gang must still start as a whole.
+    """
     try:
         spec, counts = name_spec_and_status(job.manifest)[1], read_job_counts(job.manifest)
         template, is_suspended = spec.at("template"), spec.fields.get("suspend") is True

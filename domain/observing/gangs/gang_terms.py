@@ -48,7 +48,7 @@ Members = Mapping[GangMember, set[str]]
 
 
 def effective_minimum(members: Members, owners: GangOwners, declared: int, *, has_object: bool) -> int | None:
-    """Return how many of `members` must be pending or bound; None if a minimum is unreadable."""
+    """Return a gang's current minCount, lowered if fewer Pods are still wanted; None if unreadable."""
     minimums = [_minimum_declared_by(each, owners) for each in members if each.is_pending]
     if minimums and not has_object:
         if None in minimums:
@@ -67,7 +67,7 @@ def effective_minimum(members: Members, owners: GangOwners, declared: int, *, ha
 
 
 def record_placed_counts(members: Members, owners: GangOwners) -> None:
-    """Let each Job with a Pod on a node remember how many Pods of its run have got one."""
+    """Record on each Job with a placed Pod how many Pods of the gang's current run were placed."""
     placed = [each for each in members if each.was_placed]
     jobs = _jobs_of_current_run(members, [each for each in members if each.is_active] or placed, owners)
     placed = [each for each in placed if each.owner_uid in jobs]
@@ -77,7 +77,7 @@ def record_placed_counts(members: Members, owners: GangOwners) -> None:
 
 
 def _minimum_declared_by(member: GangMember, owners: GangOwners) -> int | None:
-    """Return the minimum that `member` declares; if it names no gang, all the Pods that its Job wants."""
+    """Return the gang minimum that a Pod declares; if it names no gang, its Job's wanted Pod count."""
     job = owners.progress_of(member.owner_uid) if member.names_no_gang else None
     return member.minimum if job is None else job.count_wanted_pods(0)
 
@@ -85,7 +85,7 @@ def _minimum_declared_by(member: GangMember, owners: GangOwners) -> int | None:
 def _jobs_of_current_run(
     members: Members, present: Sequence[GangMember], owners: GangOwners
 ) -> dict[str, BatchJobProgress]:
-    """Return the run's Jobs by uid, without any that ended before those of `present` were created."""
+    """Return a gang's Jobs by uid, except those that ended before the given Pods' Jobs were created."""
     created = [job.created for each in present if (job := owners.progress_of(each.owner_uid)) is not None]
     if not created:
         return {}
@@ -116,7 +116,7 @@ def _count_wanted_pods(
 
 
 class GangTerms:
-    """Tracks the `members` of all gangs and their jobs, to derive minimum, topology and followers."""
+    """Tracks the Pods and jobs of all gangs, to derive each gang's minimum, topology and follower Pods."""
 
     def __init__(self, journal: Journal) -> None:
         self.members = GangMembers(journal)
@@ -154,7 +154,7 @@ class GangTerms:
         return list(dict.fromkeys((*groups, *shrunk)))
 
     def _job_may_have_shrunk(self, owner_uid: str) -> bool:
-        """Whether the minimum must be updated even while no Pod waits, lest the gang seem below it."""
+        """Return whether a Job may want fewer Pods than before, so its gang's minimum needs updating."""
         job = self._owners.progress_of(owner_uid)
         return job is not None and job.may_have_shrunk
 
@@ -186,7 +186,7 @@ class GangTerms:
         return sorted(shrunk.union(filter(self.members.has_pending_member, groups)))
 
     def gang_name_for_topology_pod(self, pod: TrimmedPod, schedules: Sequence[str]) -> str | None:
-        """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""
+        """Derive a gang name from the owner of a ganger Pod that requires a topology; else return None."""
         if not is_ganger_scheduler(pod.spec.scheduler_name, schedules):
             return None
         if not required_topologies(pod) and not any(self._owners.required_topologies(owner_uid_of(pod))):
@@ -205,8 +205,8 @@ class GangTerms:
     ) -> dict[str, Any] | None:
         """Return `spec` with the gang's minimum, topology and followers; None if a minimum is unreadable.
 
-        `unplaceable` is a field of its object that requires a topology without a node label.
-        A gang that `is_inferred` from a Workload can have a lower minimum, or be none.
+        `unplaceable` names a field of the gang's object that requires a topology but gives no node label.
+        With `is_inferred` (from a Kueue Workload), the minimum may be lowered or the gang policy dropped.
         """
         members, result = self.members.pod_keys_by_member(group), dict(spec)
         if "minCount" in (gang := spec.get("schedulingPolicy", {}).get("gang") or {}):
@@ -247,7 +247,7 @@ def _followers_not_yet_created(
 ) -> list[dict[str, Any]]:
     """List the Pods that operators will create once the gang's pending leader Pods are scheduled.
 
-    Empty until the gang would have its `minimum` with them, so that not each leader changes the group.
+    The list is empty until they would complete the gang's minimum, to avoid an update per leader.
     """
     leaders = {each.leader: each for each in members if each.leader is not None}
     if not leaders:
@@ -290,7 +290,7 @@ def _trim_to_gang_fields(pod: TrimmedPod) -> TrimmedPod:
 
 
 def inferred_minimum(members: Members, owners: GangOwners, declared: int) -> int | None:
-    """Return how many of a Workload's `declared` Pods can wait for each other; None for no gang."""
+    """Return the gang minimum for a Kueue Workload: the Pods created at once. None if it is no gang."""
     ours = [each for each in members if each.is_ours and each.is_active]
     if not ours:
         return declared

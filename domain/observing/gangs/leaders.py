@@ -25,7 +25,10 @@ _WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"
 
 
 class Leader(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The first Pod of a Job, or of a group of `size` Pods of the LeaderWorkerSet with the key `of_set`."""
+    """The first Pod of a JobSet's Job or a LeaderWorkerSet group, whose other Pods may be created later.
+
+    For a LeaderWorkerSet, `of_set` is its key and `size` the size of the group.
+    """
 
     name: str
     of_set: str = ""
@@ -33,14 +36,17 @@ class Leader(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class FollowerSpec(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The Pods that a job creates once its leader Pod is placed. `spec` is JSON, empty if the leader's."""
+    """The template of the Pods that a job creates once its leader Pod is placed.
+
+    `spec` is their Pod spec as JSON; empty if it equals the leader's.
+    """
 
     topology_key: str = ""
     spec: str = ""
 
 
 def to_leader(pod: TrimmedPod) -> Leader | None:
-    """Return `pod` as a Leader; None if no operator can wait for it. Its job determines if one does."""
+    """Return a Leader if the Pod has index 0 in a JobSet's Job or a LeaderWorkerSet group; else None."""
     metadata, labels = pod.metadata, pod.metadata.labels or {}
     if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().gang_implied_by(pod)):
         of_set = f"{metadata.namespace}/{labels.get(LEADER_WORKER_SET_NAME)}"
@@ -49,13 +55,13 @@ def to_leader(pod: TrimmedPod) -> Leader | None:
 
 
 def follower_spec_of_job(annotations: Mapping[str, str]) -> FollowerSpec | None:
-    """Read the followers from the `annotations` of a Job's template, to which a JobSet passes its own."""
+    """Return the spec of a Job's non-leader Pods if JobSet's exclusive placement delays them; else None."""
     key = annotations.get(EXCLUSIVE_JOBS)
     return FollowerSpec(key) if key and BY_NODE_SELECTOR not in annotations else None
 
 
 def follower_spec_of_lws(facts: JobFacts) -> FollowerSpec | None:
-    """Return a LeaderWorkerSet's followers; None if they are made at once, or their template is invalid."""
+    """Return the spec of a LeaderWorkerSet's workers; None if invalid or created along with the leader."""
     if facts.order is None:
         return None
     try:
@@ -69,7 +75,7 @@ def follower_spec_of_lws(facts: JobFacts) -> FollowerSpec | None:
 
 
 def _defaulted_spec_json(template: TrimmedPodSpec) -> str:
-    """Return `template` as JSON, with requests where it has only limits. Raises if it is unreadable."""
+    """Return a Pod spec as JSON, with missing requests defaulted to limits. Raises if it is invalid."""
     pod = TrimmedPod(metadata=TrimmedMetadata(name="worker", namespace="any"), spec=template)
     manifest: dict[str, Any] = msgspec.json.decode(EncodedPod(pod).checked_manifest())
     return canonical_json(with_pod_defaults(manifest["spec"], (), None)).decode()

@@ -20,12 +20,12 @@ KUBERNETES: Final = "Kubernetes"
 
 
 def suffixed_gang_key(key: str, system: str) -> str:
-    """Return the key in the log for a gang of `system` whose plain `key` another group has."""
+    """Return `key@system`, the log key for a gang whose plain key is taken by another system's group."""
     return f"{key}@{system.lower()}"
 
 
 class GangRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A Pod's reference to a gang of `system`: its key or, with `owner`, the uid of what owns both."""
+    """A Pod's reference to a gang: the gang's key or, if `owner` is set, the uid of their common owner."""
 
     system: str
     gang: str
@@ -71,7 +71,7 @@ class Memberships:
             self._index_pod_by_gang(pod, named_by)
 
     def log_key_for(self, system: str, gang: str) -> str:
-        """The key that a gang has in the log, or would have if it were there."""
+        """Return a gang's key in the event log, with `@system` added if another system uses the name."""
         known = self._keys.get(GangRef(system, gang))
         if known is not None:
             return known
@@ -82,7 +82,7 @@ class Memberships:
         return self._systems.get(key)
 
     def add_native_group(self, key: str) -> None:
-        """Register a group of Kubernetes' own. No other group may have its key."""
+        """Register a native Kubernetes group. The caller must first move any other gang off its key."""
         self._systems[key] = KUBERNETES
 
     def add_gang(self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None) -> str:
@@ -143,7 +143,7 @@ class Memberships:
             self._pods.setdefault(naming.gang, {})[pod] = None
 
     def gang_key_of_pod(self, pod: str) -> str | None:
-        """The key in the log of the gang of `pod`, which need not be there; None if it names none."""
+        """Return the log key of a Pod's gang, even one that does not exist yet; None if it has no gang."""
         named_by = self._named_by.get(pod, ())
         for naming in named_by:
             if (key := self._keys.get(naming)) is not None:
@@ -153,10 +153,10 @@ class Memberships:
         return None
 
     def default_group_of(self, pod: str) -> str | None:
-        """The key of the default PodGroup that `pod` is in while it has no gang; None if it has no such."""
+        """Return the key of the default PodGroup of the Pod's Job; None if there is none."""
         named_by = self._named_by.get(pod)
         return named_by[-1].gang if named_by and named_by[-1].system == KUBERNETES else None
 
     def pods_referring_to(self, names: Iterable[str]) -> list[str]:
-        """The Pods that name a gang by one of `names`: keys, and uids of owners."""
+        """Return the keys of the Pods that refer to any of the given gang keys or owner uids."""
         return list(dict.fromkeys(pod for name in names for pod in self._pods.get(name, ())))

@@ -64,10 +64,11 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
 
 
 class ObservedGang(NamedTuple):
-    """A gang of another system, and the groups that it is in the log.
+    """A gang of a third-party system such as Volcano, and the native groups that represent it in the log.
 
-    `api_group` is that of its object; None if only Pods name it. `original` is the object, if whole objects
-    are stored. A gang without an object has the uid and the age of a Pod, whose owner has the uid `founder`.
+    `api_group` is the API group of the gang's object; None if only Pods declare the gang. It then takes its
+    uid and age from a Pod, and `founder` is the uid of that Pod's owner. `original` is the object's JSON, if
+    whole objects are stored.
     """
 
     metadata: TrimmedMetadata
@@ -79,7 +80,7 @@ class ObservedGang(NamedTuple):
 
 
 class ObservedGangs:
-    """Tracks all groups and their Pods. `schedules` gives the scheduler names for which ganger decides."""
+    """Tracks all gangs and their Pods, and yields the log events for their changes."""
 
     def __init__(
         self, journal: Journal, objects: KnownObjects, schedules: Callable[[], Sequence[str]]
@@ -101,7 +102,7 @@ class ObservedGangs:
         self._present = PresentPods(journal)
 
     def is_derived_group(self, kind: Kind, key: str) -> bool:
-        """Whether `key` is that of a group which the cluster does not have under this kind."""
+        """Return whether ganger derived this group from other objects, so the cluster does not list it."""
         is_foreign = kind in GROUP_KINDS and key in self._gang_with
         return is_foreign or (kind is POD_GROUP and key in self._of_workloads)
 
@@ -138,9 +139,10 @@ class ObservedGangs:
         yield from self._apply_group_changes(self._of_workloads.drop_pod(key))
 
     def pod_names_missing_gang(self, pod: TrimmedPod, group: str | None) -> bool:
-        """Whether `pod` names a gang that is not there.
+        """Return whether a Pod refers to a gang that is not registered, and must be resolved again.
 
-        Older records did not read the two labels, and left each Pod in the default group of its Job.
+        This includes Pods in older recordings, which ignored ganger's gang labels and left each Pod in its
+        Job's default group.
         """
         if group in self._defaults:
             return self._members.default_group_of(
@@ -151,7 +153,7 @@ class ObservedGangs:
         return self._members.gang_system_of(group) is None
 
     def resolve_group_of_pod(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
-        """Return the log key of the group of `pod`. Yield the events for a gang that has no object."""
+        """Return the key of a Pod's group, or None. Yield the events for gangs created or dropped by it."""
         if self._terms.members.is_from_earlier_run(key):
             return None
         own, default = pod.spec.scheduling_group, self._default_group_of(pod, key)
@@ -163,7 +165,7 @@ class ObservedGangs:
         return (yield from self._resolve_declared_gang(pod, key, default)) or default
 
     def _default_group_of(self, pod: TrimmedPod, key: str) -> str | None:
-        """The default group of the Job of `pod`. Its end does not take the Pod out of its gang."""
+        """Return the key of the default PodGroup of the Pod's Job, even after its deletion; or None."""
         named, before = pod_group_key_of_job_pod(pod), self._members.default_group_of(key)
         if named in self._defaults:
             return named
@@ -172,7 +174,7 @@ class ObservedGangs:
     def _resolve_declared_gang(
         self, pod: TrimmedPod, key: str, default: str | None
     ) -> Generator[Payload, None, str | None]:
-        """Find or create the gang of a Pod without a native PodGroup, or with only a `default` one."""
+        """Find or create the gang that a Pod's labels or owners declare; return its key, or None."""
         namespace, named_by = pod.metadata.namespace, gang_refs_of(pod)
         is_alone = all(each.owner for each in named_by)
         if made_up := is_alone and self._terms.gang_name_for_topology_pod(pod, self._schedules()):
@@ -201,9 +203,9 @@ class ObservedGangs:
         )
 
     def _begins_new_run(self, pod: TrimmedPod, group: str) -> bool:
-        """Whether `pod` only uses the name of a gang without an object again.
+        """Return whether a Pod starts a new run under the name of a gang that only Pods declare.
 
-        The group is then made anew, so that it does not get the age or the backoff of the earlier run.
+        The group is then recreated, so that it does not inherit the age or backoff of the earlier run.
         """
         named = self._gang_with.get(group)
         if named is None or self._gangs[named].api_group is not None or self._present.get(pod.metadata.key):
@@ -275,7 +277,7 @@ class ObservedGangs:
             yield from self._recompute_groups(self._terms.put_pod(name, pod, group, self._schedules()))
 
     def _recompute_groups(self, groups: Iterable[str]) -> Iterator[Payload]:
-        """Yield the events that remove stale members from `groups`, and update the terms of these."""
+        """Yield the events that drop stale Pods from groups and update their minimum and topology."""
         for group in groups:
             for key in self._terms.members.pop_stale_members(group):
                 self._members.drop_pod(key)
@@ -298,7 +300,7 @@ class ObservedGangs:
             yield from self._objects.log_if_new_or_changed(kind, key, uid, body)
 
     def _regroup_early_pods(self, pods: Iterable[TrimmedPod]) -> Iterator[Payload]:
-        """Resolve the gangs of Pods again whose PodGroup has turned out to be their Job's default one."""
+        """Reassign Pods that were seen before their PodGroup, now known to be their Job's default."""
         for pod in pods:
             key = pod.metadata.key
             yield from self._recompute_groups(self._terms.drop_pod(key))
@@ -312,7 +314,7 @@ class ObservedGangs:
             self._members.drop_group(key)
 
     def put_workload(self, key: str, body: msgspec.Raw | None) -> Iterator[Payload]:
-        """Events for the groups that are made of a Workload. `body` is None if it is gone."""
+        """Yield the events that update the PodGroups derived from a Workload. No `body` means deleted."""
         yield from self._apply_group_changes(self._of_workloads.put_workload(key, body))
 
     def update_groups_after_deletion(self, kind: Kind, key: str) -> Iterator[Payload]:
@@ -380,7 +382,7 @@ class ObservedGangs:
     def _log_groups_of_gang(self, gang: ObservedGang) -> Iterator[Payload]:
         """Yield the events for the groups of `gang`, with their current priority, minimum and topology.
 
-        While a minimum is unreadable the log has no group, so that its Pods wait for one.
+        A group with an unreadable minimum is deleted from the log, so that its Pods stay pending.
         """
         groups = gang.groups
         ranked = [group.key for group in groups if group.key in self._priorities]
@@ -423,7 +425,7 @@ class ObservedGangs:
                 self._gang_with.pop(group.key)
 
     def _free_key_for_native_group(self, key: str) -> Iterator[Payload]:
-        """Give `key` to a group of Kubernetes' own, and rename any other system's gang that has it."""
+        """Register `key` for a native Kubernetes group, renaming any third-party gang that uses it."""
         named = self._gang_with.get(key)
         gang = None if named is None else self._gangs[named]
         if named is not None:
@@ -435,7 +437,7 @@ class ObservedGangs:
             yield from self.put_gang(named[0], gang)
 
     def _track_pod_and_gang_priority(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
-        """Record a present Pod, and give its gang the highest priority of such Pods."""
+        """Record a live Pod (None if gone), and set its gang's priority to that of its highest live Pod."""
         for group in self._present.put(key, pod):
             priorities = {each.priority for each in self._present.in_group(group)}
             if priorities and self._priorities.get(group) != max(priorities):

@@ -40,7 +40,7 @@ def nodes_closed_by_device_errors(state: State, namespace: str, now: int) -> lis
 
 
 def node_refusals_of_job(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
-    """The refusals of the job of `entity`, the oldest first."""
+    """Return the records of existing nodes that have refused this job's Pods, oldest first."""
     if not (refusals := state.gpu.setbacks.refusals):
         return ()
     return tuple(
@@ -49,7 +49,10 @@ def node_refusals_of_job(state: State, entity: Entity) -> tuple[NodeRefusal, ...
 
 
 def refusals_still_in_force(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
-    """The refusals for which `entity` skips nodes at `now`. A holder does not risk its hold for a try."""
+    """Return the node refusals that still make this job skip those nodes.
+
+    A job that holds nodes skips every refusing node outside its hold, since a failed try would cost the hold.
+    """
     refusals, held = node_refusals_of_job(state, entity), state.gpu.holds.get(entity.name)
     if refusals and held is not None:
         return [each for each in refusals if all(room.node != each.node for room in held.room)]
@@ -69,7 +72,10 @@ def refusals_still_in_force(state: State, entity: Entity, now: int) -> list[Node
 
 
 def _shorten_refusal_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
-    """Return `refusal` ending with its backoff, or at once if a binding was refused: the queue backs off."""
+    """Return a copy of a node refusal that expires when its backoff ends.
+
+    A refused binding expires at once, because the scheduling queue has its own backoff.
+    """
     end = refusal.at_us if refusal.reason == BINDING_REFUSED else refusal.backoff_end_us
     return replace(refusal, until_us=end)
 
@@ -92,7 +98,7 @@ def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) ->
 
 
 def needs_plugin_devices(state: State, demand: Demand) -> bool:
-    """Whether each Pod of `demand` requests devices of a device plugin, and so can use no closed node."""
+    """Whether every Pod requests device-plugin devices, and so cannot use a node with device errors."""
     return all(
         any(
             is_extended_resource(name) and not state.devices.class_for_extended_resource(name)
@@ -103,9 +109,10 @@ def needs_plugin_devices(state: State, demand: Demand) -> bool:
 
 
 def last_resort_nodes(state: State, entity: Entity) -> list[str]:
-    """The nodes that `entity` uses only if it must, the worst last.
+    """Return the nodes that a job uses only if no others fit, the worst last.
 
-    First come the nodes that another scheduler has refilled after its evictions, then those that refused it.
+    First come the nodes that another scheduler filled after this job preempted Pods there, then the nodes
+    that refused the job's Pods.
     """
     pause = preemption_pause(state, entity)
     refilled = (node for node in pause.refilled if node in state.nodes) if pause and pause.times else ()
@@ -113,12 +120,12 @@ def last_resort_nodes(state: State, entity: Entity) -> list[str]:
 
 
 def exclude_nodes(usage: NodeUsage, nodes: Iterable[str]) -> None:
-    """Let no Pod fit on `nodes`, whichever Pods end there."""
+    """Mark `nodes` as full in `usage`, so that no Pod fits there even after preemption."""
     _reserve_whole_resource(usage, nodes, PODS, _ONE_SLOT)
 
 
 def exclude_node_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
-    """Let no Pod with extended resources fit on `nodes`, whichever Pods end there."""
+    """Mark all extended resources of `nodes` as used, so that even preemption cannot free them."""
     for node in nodes:
         row = usage.columns.row[node]
         amounts = zip(usage.columns.resources, usage.allocatable[:, row].tolist(), strict=True)
@@ -127,7 +134,7 @@ def exclude_node_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
 
 
 def exclude_dra_gpus(usage: NodeUsage, nodes: Iterable[str]) -> None:
-    """Count no GPU device of `nodes` as free, whichever Pods end there."""
+    """Mark all DRA GPUs of `nodes` as used, so that even preemption cannot free them."""
     _reserve_whole_resource(usage, nodes, GPU_DEVICES, PodShape(requests=((GPU_DEVICES, 1),)))
 
 

@@ -38,7 +38,7 @@ _SPARE_ENTRIES: Final = 64
 def entities_worth_attempting(
     state: State, now: int, order: GpuOrder, due: Entity | None
 ) -> Iterator[Entity]:
-    """The entities that are due, and the refused entities that may fit now, in their order."""
+    """Yield, in scheduling order, the jobs due for an attempt and the refused jobs that may fit now."""
     queue, reserved, capacity = state.queue, active_reservations(state, now), _FitChecker(state, now)
     # 1. An entity with a reservation or a nominated node may use capacity that others in its bucket may not.
     # It is always a candidate, unless it only holds nodes: then it is checked against its own bound.
@@ -75,12 +75,12 @@ def entities_worth_attempting(
 
 
 def reservations_and_releasable_gangs(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
-    """The reservations and the releasable gangs: the inputs of an attempt that can change by time alone."""
+    """Return the active reservations and the incomplete gangs that may be evicted. Both change over time."""
     return active_reservations(state, now), [root.subject for root in releasable_gangs(state, now)]
 
 
 class _FitChecker:
-    """Cached results of `CapacityBound` for the waiting entities in `state` at `now`."""
+    """Checks cheaply, with a cache, whether waiting jobs might fit, using `CapacityBound`."""
 
     def __init__(self, state: State, now: int) -> None:
         reserved, released = reservations_and_releasable_gangs(state, now)
@@ -94,7 +94,7 @@ class _FitChecker:
         self._has_plugins = bool(state.config.added_plugins)
 
     def may_start(self, entity: Entity, demand: Demand) -> bool:
-        """Whether `entity` may fit outside the nodes that it avoids; on held ones only if it is exempt."""
+        """Whether a job may fit on nodes that it does not avoid. Held nodes count only if it may use them."""
         state, now = self._state, self._now
         skipped = (each.node for each in refusals_still_in_force(state, entity, now))
         avoided = self._closed_nodes_for(entity.namespace, demand).union(skipped)
@@ -103,7 +103,7 @@ class _FitChecker:
         return self._is_exempt_from_any_hold(entity) and self.may_fit(demand, backfills=True, avoided=avoided)
 
     def buckets_that_may_fit(self, of_class: DemandClass) -> list[LazyBucket]:
-        """The entities of the class whose demands may be met, and those that may be exempt from a hold."""
+        """Return buckets of those jobs of a demand class that may fit, on free nodes or on held ones."""
         # A filter of another package can refuse a smaller Pod where it allows a larger one.
         is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.lower_bound_demand
         if not (is_unknown or self.may_fit(least, backfills=bool(self.holds))):
@@ -164,7 +164,7 @@ class _FitChecker:
         return any(is_exempt_from_hold(self._state, entity, hold, self._now) for hold in self.holds)
 
     def _class_may_backfill_hold(self, of_class: DemandClass) -> bool:
-        """Whether an entity of the class may use held nodes, because of its deadline or its owner."""
+        """Whether some job of a demand class may use held nodes, due to its deadline or its owner Pod."""
         state, index = self._state, backfill_index(self._state, self._now)
         ends = [each.expected_end_us for each in self.holds if each.expected_end_us is not None]
         if ends and index.any_entity_ends_by(state, of_class, max(ends)):
@@ -172,7 +172,7 @@ class _FitChecker:
         return any(map(self._is_exempt_from_any_hold, index.entities_owned_by_pods(state, of_class)))
 
     def _is_ahead_of_a_holder(self, name: str) -> bool:
-        """Whether entity `name` may hold nodes before some present holder, or is a holder itself."""
+        """Whether the named job holds nodes, or precedes a current holder in the order for holds."""
         state = self._state
         return (
             name in state.gpu.holds
@@ -194,7 +194,7 @@ class _FitChecker:
 
 
 def backfill_index(state: State, now: int) -> "BackfillIndex":
-    """Return the current index of `state`. It is rebuilt when a Job or a Workload with a limit changes."""
+    """Return the up-to-date BackfillIndex. It is rebuilt when a Job's or Workload's time limit changes."""
     found = state.cached(backfill_index, time_limits_revision(state), BackfillIndex)
     found.index_changed_entities(state, now)
     return found
@@ -208,9 +208,9 @@ class _ClassEntries(NamedTuple):
 
 
 class BackfillIndex:
-    """The entities that may be exempt from a hold, indexed for each demand class on first use.
+    """An index of the waiting jobs that may be allowed to run on nodes held for another gang.
 
-    An entry is valid only while its entity has the same version.
+    Each demand class is indexed on first use. An entry becomes stale when its job's version changes.
     """
 
     def __init__(self) -> None:
@@ -228,7 +228,7 @@ class BackfillIndex:
         self._version = queue.newest_version
 
     def any_entity_ends_by(self, state: State, of_class: DemandClass, moment: int) -> bool:
-        """Whether an entity of the class must have ended by `moment` if it starts now."""
+        """Whether some job of a demand class, if started now, would reach its deadline by `moment`."""
         ends = self._entries_of_class(state, of_class).ends
         while ends and ends[0][0] <= moment:
             _, version, name = ends[0]

@@ -137,9 +137,9 @@ def preemption_nodes_for_pod(
 
 
 class _VictimSearch:
-    """The search's current `victims`, and where the preemptor's Pods are `placed` once the victims are gone.
+    """Searches for a minimal set of preemption victims, and tracks where the preemptor's Pods would go.
 
-    `attempt` places the preemptor in a node usage. It must place Pods with all the shapes of `goal`.
+    A set is enough if `attempt`, run without the victims, places as many Pods of each shape as `goal` has.
     """
 
     def __init__(
@@ -170,7 +170,7 @@ class _VictimSearch:
         """For each demand: how many more Pods than needed fit by resources once the victims are gone."""
 
     def adopt_victims_if_enough(self, victims: Collection[int] | None) -> bool:
-        """Adopt `victims` and the rest of each gang that they break, if the goal is then reached."""
+        """Adopt these victims, plus the rest of any gang that they break, if the preemptor then fits."""
         if victims is None:
             return False
         whole = self._costs.with_whole_gangs(victims)
@@ -185,7 +185,7 @@ class _VictimSearch:
         return True
 
     def spare_victims_by_bisection(self, victims: Sequence[int]) -> None:
-        """Spare `victims` all at once, or else half by half. A long list then needs few attempts."""
+        """Try to spare all these victims at once, else each half recursively, to need few attempts."""
         if not self._try_to_spare_victims(victims) and len(victims) > 1:
             self.spare_victims_by_bisection(victims[: len(victims) // 2])
             self.spare_victims_by_bisection(victims[len(victims) // 2 :])
@@ -209,7 +209,7 @@ class _VictimSearch:
             self._reprieve_in_place()
 
     def _try_to_spare_victims(self, spared: Collection[int]) -> bool:
-        """Take `spared` out of the victims if the goal is still reached; return whether that was done."""
+        """Drop some victims if the preemptor still fits without evicting them; return whether it does."""
         spared = self.victims.intersection(spared)
         # Most victims are needed for their resources, which is known without an attempt.
         changed = self.resources.free_after_eviction(self._free, spared, evicted=False)

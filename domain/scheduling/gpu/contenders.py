@@ -44,9 +44,10 @@ def may_hold_nodes_now(state: State, entity: Entity, now: int) -> bool:
 
 
 def hold_order_key(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
-    """Return the key that orders gangs for holding nodes. A newly overdue gang never displaces a holder.
+    """Return the sort key that decides which waiting gang may hold nodes first.
 
-    Apart from holders, the entities of a `QueuePartition` have their turns in the order of the queue.
+    A gang that has only just waited long enough never displaces a holder. Apart from holders, the gangs of
+    one `QueuePartition` sort in queue order.
     """
     part, since = state.gpu, entity.timestamp
     if part.turns and part.policy is not None and part.policy.order == FAIR:
@@ -57,11 +58,11 @@ def hold_order_key(state: State, entity: Entity) -> tuple[int, bool, int, int, i
 
 
 class HoldContenders:
-    """The gangs that contend for a hold in `state` at `now`.
+    """The waiting gangs that compete to have nodes held for them.
 
-    Most are listed at once. A class with many demands is instead read from its oldest head on, and only as
-    far as the caller asks. Holders and paused gangs are always listed, since their age does not determine
-    their turn or their begin.
+    Most are collected up front. A demand class with many different demands is read lazily instead, oldest
+    gang first. Holders and paused gangs are always collected, since their age determines neither their order
+    nor when they may hold.
     """
 
     def __init__(self, state: State, now: int, with_kept_room: Collection[str]) -> None:
@@ -90,7 +91,7 @@ class HoldContenders:
         self._listed = {name: queue.entities[name] for name in names}
 
     def gangs_eligible_to_hold(self, is_excluded: IsExcluded) -> Iterator[Entity]:
-        """The contenders that may hold now, in their turn. A holder is never excluded."""
+        """Yield the gangs that may hold nodes now, in hold order. `is_excluded` cannot drop a holder."""
         state, turn = self._state, partial(hold_order_key, self._state)
         listed = sorted(
             (each for each in self._listed.values() if may_hold_nodes_now(state, each, self._now)), key=turn
@@ -111,7 +112,7 @@ class HoldContenders:
         for each in self._unlisted:
             for heads in each.heads.values():
                 young = self._unlisted_contenders(
-                    each, heads, range(self._count_heads_waited_hold_after(heads), len(heads))
+                    each, heads, range(self._count_overdue_bucket_heads(heads), len(heads))
                 )
                 entities += young if each.rounded.is_admitted else islice(young, 1)
         begins = (earliest_hold_time(self._state, each) for each in entities)
@@ -120,14 +121,14 @@ class HoldContenders:
     def _bucket_heads_eligible_to_hold(
         self, of_class: DemandClass, heads: list[Head], is_excluded: IsExcluded
     ) -> Iterator[Entity]:
-        count = len(heads) if of_class.rounded.is_admitted else self._count_heads_waited_hold_after(heads)
+        count = len(heads) if of_class.rounded.is_admitted else self._count_overdue_bucket_heads(heads)
         for entity in self._unlisted_contenders(of_class, heads, range(count)):
             if is_excluded(entity, of_class):
                 return
             if may_hold_nodes_now(self._state, entity, self._now):
                 yield entity
 
-    def _count_heads_waited_hold_after(self, heads: list[Head]) -> int:
+    def _count_overdue_bucket_heads(self, heads: list[Head]) -> int:
         if self._hold_after_us is None:
             return 0
         first_young = *heads[0][0][:TIMESTAMP], self._now - self._hold_after_us + 1
@@ -165,7 +166,7 @@ class HoldContenders:
         return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(hold_order_key, state)))]
 
     def _first_entity_per_setback(self, bucket: EntityQueue) -> list[str]:
-        """Return the first entity of `bucket` with no setback, and before it the first with each one."""
+        """Return the first job for each `_setback_grouping_key`, up to the first without a setback."""
         firsts: dict[Hashable, str] = {}
         for _, name in bucket:
             firsts.setdefault(self._setback_grouping_key(name), name)
@@ -174,7 +175,10 @@ class HoldContenders:
         return list(firsts.values())
 
     def _setback_grouping_key(self, name: str) -> Hashable:
-        """Return what the hold of entity `name` depends on besides demand and wait; None if nothing."""
+        """Return a key for what sets a job apart from others with equal requests; None if nothing does.
+
+        Examples are nodes that have refused it, or that it needs no hold.
+        """
         state = self._state
         root = state.group_of(name)
         if name in self._with_kept_room or (root is not None and state.has_minimum(root)):
@@ -184,7 +188,7 @@ class HoldContenders:
 
 
 def _claim_specs_of(state: State, entity: Entity) -> Hashable:
-    """Return the specs of the ResourceClaims of each Pod of `entity`. A demand leaves them out."""
+    """Return the ResourceClaim specs of each pending Pod of a job, which its `Demand` does not include."""
     claims, counted = state.devices.claims, state.gpu_claims.pods
     keys = (sorted(counted[pod.key].claims) for pod in state.pending_pods_of(entity) if pod.key in counted)
     return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -38,7 +38,10 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
 
 
 def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]:
-    """The namespaces with the pools that they wait for. Of the entities not tried yet, the first counts."""
+    """Yield (namespace, Pod shape) pairs that show which GPU node pools each namespace waits for.
+
+    Of a namespace's jobs that were not tried yet, only the first counts.
+    """
     named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
     queue = state.queue
     shapes = [
@@ -57,7 +60,7 @@ def _pools_awaited_by_namespaces(state: State) -> Iterator[tuple[str, PodShape]]
 
 @lru_cache(maxsize=4096)
 def _node_pool_selecting_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
-    """The parts of `shape` that choose its pool, which many shapes share."""
+    """Reduce a Pod shape to what selects its node pool: GPU types, tolerations, node selector, affinity."""
     return PodShape(
         requests=tuple((name, 1) for name, _ in shape.requests if is_gpu(name, named)),
         tolerations=shape.tolerations,

@@ -36,7 +36,7 @@ from ganger.domain.state.state import State
 
 
 class WantedPods(NamedTuple):
-    """The entity `gang` has needed capacity for `pods` Pods of `shape` since `since_us`."""
+    """A waiting gang's request for capacity: the shape and number of its Pods, and when its wait began."""
 
     gang: str
     shape: PodShape
@@ -45,7 +45,11 @@ class WantedPods(NamedTuple):
 
 
 def with_plain_gpu_request(state: State, shape: PodShape) -> PodShape:
-    """`shape` with its claimed GPUs as a plain request: devices are free only once their claims are gone."""
+    """Return a Pod shape whose DRA GPUs count as an ordinary resource request.
+
+    Otherwise, removing a Pod in a forecast would free no GPU: a device stays allocated until its claim is
+    gone.
+    """
     if GPU_DEVICES not in shape.from_devices or not state.nodes.gpu_devices:
         return shape
     return replace(shape, from_devices=tuple(name for name in shape.from_devices if name != GPU_DEVICES))
@@ -54,7 +58,7 @@ def with_plain_gpu_request(state: State, shape: PodShape) -> PodShape:
 def reservations_free_soonest(
     state: State, usage: NodeUsage, wanted: WantedPods, domains: Iterable[Rows] | None = None
 ) -> list[NodeReservation]:
-    """The capacity for the `wanted` Pods, all in one of `domains`; empty if there would never be enough."""
+    """Return reservations on the nodes that free up first, within one domain; empty if none ever will."""
     return soonest_reservations_and_end(Forecast(state, state.at, wanted.gang), usage, wanted, domains)[0]
 
 
@@ -65,9 +69,9 @@ def soonest_reservations_and_end(
     domains: Iterable[Rows] | None,
     held: Mapping[str, int] | None = None,
 ) -> tuple[list[NodeReservation], int]:
-    """Return the capacity for the `wanted` Pods that is expected to be free first, and when it is.
+    """Return reservations on the nodes expected to have room first, and the time at which they will.
 
-    Places beyond the `held` count only if ready now.
+    `held` gives the Pod slots already held on each node. If it is set, other slots count only if free now.
     """
     shape = with_plain_gpu_request(forecast.state, wanted.shape)
     ask = usage.request_vector(shape)
@@ -111,7 +115,7 @@ def soonest_reservations_and_end(
 
 
 def _gpus_taken_by_newer_pods(forecast: Forecast, node: str, wanted: WantedPods) -> int:
-    """The GPUs of the Pods on `node` that were queued after the gang and have started within this second.
+    """Count the GPUs on `node` of Pods that were queued after the waiting gang and started this second.
 
     They count as free. Otherwise each new Pod would draw the hold to its node, and so release an empty node
     for the next new Pod, until the gang had lost all its empty nodes at once.
@@ -124,7 +128,7 @@ def _gpus_taken_by_newer_pods(forecast: Forecast, node: str, wanted: WantedPods)
 
 
 def _times_each_pod_slot_frees(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) -> Numbers:
-    """When each place for the gang's Pods is expected to be ready, or NEVER: shape (places, N)."""
+    """Return an array (slots, nodes): when each node has room for a 1st, 2nd, ... gang Pod, or NEVER."""
     state, now, columns = forecast.state, forecast.now, usage.columns
     requests = [(columns.column[PODS], 1), *usage.request_vector(wanted.shape).columns]
     named = tuple((columns.resources[column], amount) for column, amount in requests)
@@ -159,7 +163,7 @@ def _times_each_pod_slot_frees(forecast: Forecast, usage: NodeUsage, wanted: Wan
 def _last_blocker_times_per_slot(
     endings: Sequence[EndingPod], requests: Sequence[tuple[str, int]], free: Sequence[int], most: int
 ) -> list[tuple[int, int]]:
-    """For each of `most` places on a node, `since_us` and `deadline_us` of the last ending that it needs."""
+    """Return, for each of `most` Pod slots on a node, the start and deadline of the last Pod blocking it."""
 
     def count_fitting_pods(available: Sequence[int]) -> int:
         return min(most, *(has // each for has, (_, each) in zip(available, requests, strict=True)))
@@ -176,9 +180,10 @@ def _last_blocker_times_per_slot(
 def soonest_tree_placement(
     forecast: Forecast, usage: NodeUsage, gang: str, root: GroupToTry, among: Iterable[str], *, rules: bool
 ) -> tuple[list[PlacedPod], int]:
-    """Return where any gang would fit first, and when. Only Pods on the nodes `among` are expected to end.
+    """Return the earliest placement of a gang as running Pods end, and its time; NEVER if there is none.
 
-    The gang is tried with the filters. The call changes `usage`, which is of no use afterwards.
+    Only Pods on the nodes in `among` are assumed to end. All filters run. `usage` is modified: do not reuse
+    it.
     """
     state, now = forecast.state, forecast.now
     # 1. Sort the running Pods by their expected ends. Pods with the same end form one unit.
@@ -208,6 +213,6 @@ def soonest_tree_placement(
 
 
 def blocking_pods_by_node(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
-    """For each node of `shares`, the Pods that must end before the share is free; empty if it is free now."""
+    """Return, for each reserved node, the Pods that must end before the gang's reserved capacity is free."""
     found = Forecast(state, state.at, gang).blockers_by_node(gang, shares)
     return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

@@ -26,7 +26,10 @@ HAS_ROOM: Final = -NEVER
 
 
 class EndingPod(NamedTuple):
-    """A `pod` that has run, or has been stopping, since `since_us`, and what it `takes` of its node."""
+    """A Pod on a node, with the times that predict its end and the resources that it will free.
+
+    `since_us` is when it began to run or, if it is being deleted, to terminate.
+    """
 
     pod: Pod
     since_us: int
@@ -49,12 +52,15 @@ class NodeForecast(NamedTuple):
 
 
 def is_expected_to_end(pod: Pod) -> bool:
-    """Whether `pod` ends by itself. Those of a DaemonSet or a Deployment, and static Pods, run on."""
+    """Whether `pod` ends by itself. DaemonSet, Deployment and static Pods run indefinitely."""
     return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
 
 
 def cache_and_changed_nodes(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
-    """Return a cache and the nodes whose Pods changed. A change of nodes or of deadlines empties it."""
+    """Return the cache for the key `about`, and the nodes whose Pods have changed since its last update.
+
+    The cache is emptied when nodes or time limits change.
+    """
     cache, changed = state.pods_by_node.cache_and_changed_nodes(about)
     columns, revision = state.nodes.current_columns(), (time_limits_revision(state), state.observed)
     if cache.get("columns") is not columns or cache["revision"] != revision:
@@ -64,7 +70,10 @@ def cache_and_changed_nodes(state: State, about: Hashable) -> tuple[dict[str, An
 
 
 class Forecast:
-    """Estimates when the running Pods end, as seen at `now` by `gang`, or by a preemptor of `priority`."""
+    """Estimates when running Pods will end and free capacity for a waiting gang.
+
+    Pods that the gang, or a preemptor of the given `priority`, may evict count as gone already.
+    """
 
     def __init__(self, state: State, now: int, gang: str = "", *, priority: int | None = None) -> None:
         self.state, self.now = state, now
@@ -87,7 +96,7 @@ class Forecast:
         return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
 
     def blockers_by_node(self, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[EndingPod]]:
-        """For each node of `shares`, the Pods that must end before the share is free; empty if it is now."""
+        """Return, for each reserved node, the Pods that must end before the reserved capacity is free."""
         return {
             node: self._simulate_drain(node, gang, asked)[0]
             for node, asked in _requests_by_node(shares).items()
@@ -99,7 +108,7 @@ class Forecast:
         )
 
     def _simulate_drain(self, node: str, gang: str, requests: dict[str, int]) -> tuple[list[EndingPod], bool]:
-        """Return the Pods that must end before `requests` are free on `node`, and if that is enough."""
+        """Return the Pods that must end to free `requests` on `node`, and whether ending them suffices."""
         *_, free, drained = self.node_forecast(node)
         if (key := (gang, *requests.items())) in drained:
             return drained[key]
@@ -139,7 +148,7 @@ class Forecast:
 
 
 def _priority_if_able_to_preempt(state: State, gang: str, now: int) -> int | None:
-    """The priority of the entity `gang` if it may preempt at `now`, and there are lower priorities."""
+    """Return the gang's priority if it may preempt now and lower priorities exist; otherwise None."""
     if (entity := state.queue.entities.get(gang)) is None:
         return None
     if (pause := preemption_pause(state, entity)) is not None and now < pause.until_us:
@@ -163,7 +172,10 @@ def _requests_by_node(shares: Iterable[NodeReservation]) -> dict[str, dict[str, 
 
 
 def _start_of_running_or_stopping(pod: Pod) -> int | None:
-    """When the age of `pod` begins. A Pod that hangs in starting or stopping ages too, so holds expire."""
+    """Return when a Pod began to terminate, else when it started, else when it was scheduled; or None.
+
+    So a Pod that hangs while starting or stopping ages too, and a hold that waits for it expires.
+    """
     if pod.deletion is not None:
         return pod.deletion.at
     if pod.started_us is not None:

@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 
 
 def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
-    """Each of the pending `members` with its followers, as a gang of its own."""
+    """Return one sub-gang for each pending leader Pod, with placeholders for its future follower Pods."""
     subgroups = []
     for leader, seen in members:
         followers = group.followers_of(leader) or Followers(leader.name, 0)
@@ -44,7 +44,10 @@ def with_follower_placeholders(state: State, group: Group | None, pending: Seque
 
 
 def _make_follower_placeholder(leader: Pod, followers: Followers, number: int) -> Pod:
-    """A follower with its leader's labels and rules about other Pods, no claims, and an unused key."""
+    """Build a placeholder Pod for a follower that does not exist yet.
+
+    It has its leader's labels and inter-Pod rules, no claims, and a key that no real Pod has.
+    """
     spec = leader.spec
     if followers.spec is not None:
         spec = replace(spec, shape=replace(followers.spec.shape, peer=spec.shape.peer, spread=()))

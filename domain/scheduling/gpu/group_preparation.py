@@ -10,7 +10,7 @@ from ganger.domain.state.state import State
 
 
 def prepare_group_for_attempt(state: State, branch: GroupToTry) -> GroupToTry:
-    """`branch` with its rack, and with its needed members or stand-ins for the Pods that will follow."""
+    """Return the group with topology constraints, and follower placeholders or required members first."""
     branch = with_topology_constraints(state, branch)
     if state.absent and branch.is_leaf:  # a Pod on a deleted node is lost, even before it is collected
         bound = state.members_of(branch.group.key).bound
@@ -21,7 +21,7 @@ def prepare_group_for_attempt(state: State, branch: GroupToTry) -> GroupToTry:
 
 
 def _with_needed_members_first(state: State, leaf: GroupToTry) -> GroupToTry:
-    """`leaf` with the members of its minimum first. Those that no other can replace are among them."""
+    """Reorder a PodGroup's Pods so that those making up its minimum, required ones included, come first."""
     needed = irreplaceable_members(state, leaf.group)
     if not (needed := needed and needed.intersection(pod.key for pod, _ in leaf.members)):
         return leaf

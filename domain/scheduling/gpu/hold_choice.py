@@ -50,11 +50,12 @@ NO_ROOM: Final = HoldChoice((), NEVER)
 
 
 class HoldCandidate:
-    """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
+    """Finds the nodes that one unschedulable gang could hold, apart from the capacity kept for lost Pods.
 
-    `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those
-    of them that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and
-    none that has refused it, unless it cannot do without that node and the time to skip the node is over.
+    `eligible` marks the nodes that could take one of its Pods if they were empty. `contested` marks those on
+    which it competes with other holders: if it has GPU Pods, only their nodes. Devices on nodes with device
+    errors are never held. A node that refused the gang is held only if the gang needs it and the refusal has
+    expired.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
@@ -84,7 +85,7 @@ class HoldCandidate:
     def copy_with_new_forecast(
         self, forecast: Forecast, kept: Sequence[NodeReservation]
     ) -> "HoldCandidate | None":
-        """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
+        """Return a copy that uses a new forecast; None if the gang's Pod shapes may have changed."""
         if self._config is not forecast.state.config or not self._has_stable_shapes():
             return None
         other = copy(self)
@@ -98,7 +99,10 @@ class HoldCandidate:
         return not (state.has_claims(self._pods) or inter_pod_rules_apply(state, self._pods))
 
     def capacity_free_soonest(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
-        """The capacity expected to be free first. Capacity beyond what is `held` counts only if free now."""
+        """Return the capacity for the gang that is expected to be free first.
+
+        If the current hold is passed as `held`, capacity outside it counts only if it is free now.
+        """
         if held not in self._choices:
             nodes = None if held is None else Counter(each.node for each in held for _ in range(each.pods))
             self._choices[held] = self._choose_capacity_to_hold(nodes)
@@ -200,7 +204,7 @@ def _pod_claims_dra_gpus(state: State, pod: Pod) -> bool:
 
 
 def _members_with_plain_gpus(state: State, pods: Sequence[Pod]) -> list[Member]:
-    """`pods` with their shapes, in which claimed GPUs are plain requests. Claims stay only for volumes."""
+    """Pair each Pod with its shape, counting DRA GPUs as ordinary requests. Volume claims still apply."""
     return [
         (
             pod,
@@ -213,7 +217,7 @@ def _members_with_plain_gpus(state: State, pods: Sequence[Pod]) -> list[Member]:
 
 
 def _group_tree_at_minimum(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
-    """The tree of `entity`, limited to the minimum with which it starts. A single Pod is a gang of one."""
+    """Return a job's group tree, limited to the Pods it needs to start. A single Pod is a gang of one."""
     if not entity.is_pod:
         return (
             build_group_to_try(state, state.tree_of(entity), members, prepare_group_for_attempt)
@@ -263,12 +267,15 @@ def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[P
 
 
 def are_hold_bounds_valid(state: State) -> bool:
-    """Whether demands give valid bounds. They leave out devices, and the filters of other packages."""
+    """Whether `HoldBounds` can be trusted: not with DRA devices or third-party plugins, which it ignores."""
     return not (state.devices.classes or state.gpu_claims.pods or state.config.added_plugins)
 
 
 class HoldBounds:
-    """Bounds on the hold of any gang that asks for `least` or more, and may not use `kept` capacity."""
+    """Optimistic bounds on where and how soon any gang that requests at least `least` could get room.
+
+    The capacity in `kept` is reserved for lost Pods, and counts as used.
+    """
 
     def __init__(self, state: State, now: int, least: Demand, kept: Sequence[NodeReservation]) -> None:
         self._state, self._now, self._least = state, now, least
@@ -277,13 +284,13 @@ class HoldBounds:
 
     @cached_property
     def eligible_nodes(self) -> Mask:
-        """The only nodes that could take a Pod of such a gang, even if all were empty."""
+        """Return a mask of the nodes that, if empty, could take a Pod of the minimal demand."""
         masks = [nodes_fitting_if_empty(self._usage, shape) for shape, _ in self._least.counts]
         return np.asarray(np.any(masks, axis=0), dtype=np.bool_)
 
     @cached_property
     def earliest_free_time(self) -> int:
-        """A lower bound on when such a gang's capacity is free. Each shape is counted on its own."""
+        """Return a lower bound on when the minimal demand has room, checking each Pod shape separately."""
         least, usage, end = self._least, self._usage, HAS_ROOM
         if not usage.profile.checks_resources:
             return end

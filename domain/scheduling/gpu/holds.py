@@ -118,7 +118,7 @@ def logged_holds(state: State) -> Iterator[Reservation]:
 
 
 def is_exempt_from_hold(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
-    """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
+    """Whether a job may start on nodes held for another gang, although its priority is not higher."""
     # It never takes the hold of another gang.
     returns = is_in_return_window(state.gpu.jobs.get(entity.name), now)
     is_ahead = hold_order_key(state, entity) < hold_order_key(state, state.queue.entities[hold.entity])
@@ -136,7 +136,7 @@ def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, no
 
 
 def _are_owned_by_blocking_pods(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
-    """Whether all `pods` are owned by Pods that block `hold`. A driver cannot end without its executors."""
+    """Whether all `pods` are owned by Pods that the hold waits for, like executors of a Spark driver."""
     if not pods or any(pod.owner is None for pod in pods):
         return False
     owners = {
@@ -151,7 +151,10 @@ def _are_owned_by_blocking_pods(state: State, pods: Sequence[Pod], hold: Reserva
 
 
 def next_hold_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
-    """The decision that brings one hold up to date; None if all holds are. It may start the gang instead."""
+    """Return a decision that begins, moves or ends one hold; None if no hold needs to change.
+
+    The gang is tried first, so the decision may start it instead.
+    """
     if not (state.queue.refused.lines or state.gpu.holds):
         return None
     review = _hold_review_valid_at(state, now)
@@ -180,9 +183,9 @@ def next_hold_review_time(state: State, now: int) -> int | None:
 
 
 def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None = None) -> NoHold | None:
-    """Return why the refused `entity` holds no nodes; None if it holds some, soon will, or needs none.
+    """Return why an unschedulable job holds no nodes; None if it holds some, soon will, or needs none.
 
-    `like` is an entity that could hold the same nodes. Its search for them is used again.
+    Pass an equivalent job as `like` to reuse that job's cached search for nodes.
     """
     if (begin := earliest_hold_time(state, entity)) is None:
         return NoHold(NoHoldReason.OFF)
@@ -219,7 +222,7 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
 
 
 def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
-    """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
+    """Return the cached `_HoldReview` for `now`, made at the latest event or expired timer."""
     stamp = state.position, state.queue.newest_version
     reviews = state.cached(_hold_review_valid_at, stamp, lambda: [_HoldReview(state, state.at)])
     while reviews[-1].now < now and (timer := reviews[-1].next_change_time) is not None and timer <= now:
@@ -228,10 +231,10 @@ def _hold_review_valid_at(state: State, now: int) -> "_HoldReview":
 
 
 class _HoldReview:
-    """Computes what each gang should hold at `now`.
+    """Computes which nodes each waiting gang should hold at `now`.
 
-    The gangs are reviewed only as far as an answer needs it. When a node becomes free, many gangs have room,
-    but the first of them starts, and a new review begins.
+    Gangs are reviewed lazily, since the first gang with room starts and makes the rest of the review
+    obsolete.
     """
 
     def __init__(self, state: State, now: int) -> None:
@@ -279,7 +282,10 @@ class _HoldReview:
         return reduce(or_, (nodes for _, nodes in self._holders))
 
     def _can_skip_demand_class(self, entity: Entity, of_class: DemandClass) -> bool:
-        """Whether `entity` would neither hold nodes nor move the timer, and no younger gang of its class."""
+        """Whether the review can skip this gang and all younger gangs of its demand class.
+
+        It can if none of them would hold nodes or make the next review due earlier.
+        """
         if not self._outcomes or len(of_class.lines) == 1 or not are_hold_bounds_valid(self._state):
             return False
         if (bounds := self._bounds.get(of_class)) is None:
@@ -318,12 +324,15 @@ class _HoldReview:
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
     def hold_or_reason_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
-        """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
+        """Return the nodes that a gang should hold, or why none, even if the review skipped that gang."""
         self._review_remaining_gangs()
         return self._outcomes.get(entity.name) or self._decide_hold(entity, self._cached_hold_candidate(like))
 
     def hold_changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
-        """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
+        """Yield the gangs that can start now, then the holds to end, then the holds to begin or move.
+
+        In this order, two holds never overlap.
+        """
         yielded = 0
         while yielded < len(self._with_room) or self._review_next_gang():
             if yielded < len(self._with_room):
@@ -338,7 +347,7 @@ class _HoldReview:
                 yield name, each
 
     def _cached_hold_candidate(self, entity: Entity) -> HoldCandidate:
-        """Return the HoldCandidate of `entity`, reused while only other waiting gangs change (often)."""
+        """Return a gang's HoldCandidate, from a cache that survives changes to other waiting gangs."""
         state = self._state
         cache, changed = cache_and_changed_nodes(state, HoldCandidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
@@ -397,7 +406,10 @@ class _HoldReview:
         return NoHold(NoHoldReason.TOO_LONG, expected_end_us=choice.end_us)
 
     def _pause_end_if_hold_is_futile(self, entity: Entity, held: HeldNodes) -> int | None:
-        """Return until when the hold must pause; None if it is not futile."""
+        """Return the time until which a futile hold must pause; None if the hold is not futile.
+
+        A hold is futile if higher-priority Pods keep taking its nodes, and only they block it.
+        """
         state = self._state
         if len(held.passed_by) < held.FUTILE_AFTER:
             return None
@@ -414,11 +426,14 @@ class _HoldReview:
         return self._policy.hold_factor_millionths * (end - self.now) <= MILLION * max(self.now - since, 0)
 
     def _wait_start_for_retained_hold(self, entity: Entity) -> int:
-        """Return from when the wait counts for retaining a hold. Evictions by Kueue do not reset it."""
+        """Return the time from which a gang's wait is measured to decide whether its hold continues.
+
+        An eviction by Kueue does not reset this time.
+        """
         return entity.timestamp + (0 if entity.admitted_us is not None else self._policy.hold_after_us or 0)
 
     def _hold_factor_waiver_end(self, entity: Entity) -> int:
-        """Until when `holdFactor` does not limit the gang: for `holdAfter` from its admission by Kueue."""
+        """Return when the gang's exemption from `holdFactor` ends: `holdAfter` after Kueue admitted it."""
         return (
             -NEVER if entity.admitted_us is None else entity.admitted_us + (self._policy.hold_after_us or 0)
         )
@@ -451,11 +466,11 @@ class _HoldReview:
     def earliest_time_wait_earns_hold(
         self, entity: Entity, end: int, on_nodes_of: Entity | None = None
     ) -> int | None:
-        """Return when the gang has first waited long enough for a hold that would now last until `end`.
+        """Return when a gang will have waited long enough to hold nodes now expected to be free at `end`.
 
-        The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
-        up only when a deadline stops that growth. A timer may come early, so it
-        takes the deadlines of all nodes.
+        None if never. The expected end recedes as the blocking Pods age, so unless `holdFactor` is below 1,
+        the gang catches up only if a blocking Pod has a deadline. Without `on_nodes_of`, the deadlines on all
+        nodes count, so the result may be early.
         """
         factor, since, deadlines = (
             self._policy.hold_factor,
@@ -486,7 +501,7 @@ class _HoldReview:
 
 
 def _time_hold_gives_up_on_pod(ending: EndingPod, since: int, millionths: int) -> int:
-    """Return when the Pod `ending` is expected to run too long for a gang that waits since `since`.
+    """Return when a blocking Pod's expected time left becomes too long to justify the gang's hold.
 
     `millionths` is `holdFactor` in millionths.
     """

@@ -59,7 +59,10 @@ from ganger.domain.state.wanted_pods import (
 
 
 class _ExpectingJob(NamedTuple):
-    """A gang, with its `root` if a member runs, or a service with the entities of its pending Pods."""
+    """A gang or service that expects new Pods: replacements for lost ones, or followers.
+
+    `root` is a gang's root group, set only while a member runs. `successors` names a service's pending Pods.
+    """
 
     subject: str
     priority: int
@@ -70,7 +73,7 @@ class _ExpectingJob(NamedTuple):
 
 
 class _KeptCapacityPlan(NamedTuple):
-    """The `shares` that are kept for `job` so far, and the Pods for which it needs capacity `elsewhere`."""
+    """One job's reservation in progress: the nodes kept so far, and the Pods that still need other nodes."""
 
     job: _ExpectingJob
     shares: list[NodeReservation]
@@ -120,7 +123,7 @@ def kept_capacity_reservations(state: State, policy: GpuPolicy, now: int) -> lis
 
 
 def _pod_replacement_time(job: _ExpectingJob) -> int | None:
-    """Return when the controller of a returning gang replaces its Pods; None if it does not return."""
+    """Return when a restarting gang's controller will recreate its Pods; None if no restart is expected."""
     last, end = max(each.since_us or 0 for each in job.vacancies), return_window_end(job.record)
     return (
         None
@@ -184,7 +187,7 @@ def _nodes_that_refused_job(state: State, job: _ExpectingJob) -> list[str]:
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
-    """Return the nodes on which a gang or a service lost Pods. It tries them first: they have worked."""
+    """Return the nodes on which a gang or service lost Pods. The replacement Pods try these nodes first."""
     if entity.is_pod and state.gpu.lost_replicas:
         replicas = state.gpu.lost_replicas.get(state.pods[entity.key].service or "", ())
         keep_us = (state.policy and state.policy.hold_for_lost_member_us) or 0
@@ -194,14 +197,14 @@ def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
 
 
 def _can_take_replacement(state: State, node: str, lost: Vacancy) -> bool:
-    """Whether `node` could take the successor of `lost`. A stuck Pod still uses its capacity there."""
+    """Whether `node` could take the replacement of a lost Pod. False while the lost Pod is stuck there."""
     if node not in state.nodes or lost.pod in state.gpu.setbacks.stuck:
         return False
     return fits_if_empty(state.nodes.facts(node), lost.shape)
 
 
 def follower_reservations(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
-    """The capacity for the followers of a `nominated` leader. They cannot be nominated before they exist."""
+    """Return reservations for a nominated leader Pod's followers, which do not exist yet to be nominated."""
     followers = follower_vacancies(state, nominated, str(nominated.nominated), state.at)
     if not followers:
         return []
@@ -229,7 +232,7 @@ def _jobs_expecting_pods(state: State) -> list[_ExpectingJob]:
 
 
 def _services_expecting_pods(state: State, of_gangs: set[str]) -> Iterator[_ExpectingJob]:
-    """The services with lost replicas. For a replica that is also in a gang, capacity is kept once."""
+    """Yield the services with lost replicas, leaving out the replicas that a gang already expects."""
     for service, lost in sorted(state.gpu.lost_replicas.items()):
         if vacancies := [each for each in lost if each.pod not in of_gangs]:
             names = {
@@ -275,7 +278,7 @@ def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:
 def _gang_with_nodes_being_left(
     state: State, name: str, before: Sequence[Vacancy]
 ) -> Iterator[_ExpectingJob]:
-    """Yield a gang whose bindings may still fail, with the old places that it is about to leave."""
+    """Yield the gang with its previous nodes that its new placement does not use, in case binding fails."""
     if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
         taken, left = Counter(pod.node for pod in state.bound_pods_below(root.kind, root.key)), []
         for each in before:

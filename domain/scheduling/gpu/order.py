@@ -33,7 +33,7 @@ LazyBucket: TypeAlias = tuple[SortKey, Iterator[tuple[SortKey, str]]]
 
 
 class GpuSortKey(NamedTuple):
-    """The sort key of an entity. `gpus_in_use` and `age` differ only where namespaces compete."""
+    """A job's queue sort key. `gpus_in_use` and `age` are set only if namespaces compete under `fair`."""
 
     minus_priority: int
     room: int
@@ -66,7 +66,7 @@ class GpuOrder:
         return self._sort_key(entity.sort_key(), self._rooms.get(entity.name, _UNRESERVED))
 
     def goes_before_overdue_gang(self, entity: Entity, overdue: Entity) -> bool:
-        """Whether `entity` stays ahead of the gang `overdue`, which otherwise counts as a holder."""
+        """Whether a job sorts ahead of a long-waiting gang, even if that gang ranks as holding nodes."""
         own = self(overdue)
         return self(entity)[:2] < (own.minus_priority, min(own.room, _HOLDS))
 
@@ -91,7 +91,7 @@ class GpuOrder:
                 heappush(heap, (self._sort_key(entry[0], _UNRESERVED), entry[1], bucket))
 
     def _sort_key_lower_bound(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
-        """A lower bound for `_sort_key`, which needs no look at other entities."""
+        """Return a cheap lower bound for `_sort_key`, computed without looking at other jobs."""
         room = _UNRESERVED if key[1] else _SHORT
         if self._gpus is None:
             return key[0], room, key[1], 0, (), key
@@ -106,7 +106,7 @@ class GpuOrder:
         )
 
     def _youngest_age_up_to(self, key: SortKey) -> _Age:
-        """The latest age of the entity with `key` and of the entities before it in its namespace."""
+        """Return the age key of the youngest among this job and the jobs ahead of it in its namespace."""
         namespace, rank = key[NAMESPACE], key[:TIMESTAMP]
         if (ages := self._ages.get((namespace, rank))) is None:
             # Entities of one rank are sorted by age, so only the last of each earlier rank counts.

@@ -72,9 +72,9 @@ class GpuRules(Policy):
         return min((at for at in timers if at is not None), default=None)
 
     def _cached_time_without_decision(self) -> list[int]:
-        """The last time at which this State had no decision.
+        """Return a mutable cache cell with the last time at which there was nothing to schedule.
 
-        A worker calls `next_decision_time` with the same time.
+        It saves repeating the search when a worker then calls `next_decision_time` with the same time.
         """
         return self.state.cached(GpuRules, self.state.position, list)
 

@@ -25,7 +25,7 @@ _PAUSES_WITH_NOMINATIONS: Final = 3
 def apply_preemption_pause(
     state: State, entity: Entity, answer: PreemptionResult, now: int
 ) -> PreemptionResult:
-    """Return `answer`, or a pause in its place if `entity` would evict Pods again too soon."""
+    """Return the preemption result, or a "paused" result if the job would evict Pods again too soon."""
     pause = preemption_pause(state, entity)
     if pause is None or all(_is_ending_anyway(state, pod, pause) for pod in answer.victims):
         return answer
@@ -47,5 +47,8 @@ def apply_preemption_pause(
 
 
 def _is_ending_anyway(state: State, victim: Pod, pause: Pause) -> bool:
-    """Whether `victim` ends in any case. Another preemptor's is spared if that loses its nomination."""
+    """Whether a victim is already being deleted, or was already evicted by this preemptor.
+
+    Another preemptor's victim does not count: it is spared if that preemptor loses its nomination.
+    """
     return is_being_deleted(state, victim) or (victim.deletion is not None and victim.key in pause.victims)

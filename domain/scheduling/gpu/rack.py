@@ -31,9 +31,9 @@ class _Topology(msgspec.Struct):
 
 
 def with_topology_constraints(state: State, branch: GroupToTry) -> GroupToTry:
-    """`branch` with the topology that its pending Pods require, and the levels of the one that it prefers.
+    """Return the group with its required topology key and its preferred topology levels filled in.
 
-    The group of an observed cluster has what is required already, unless Kueue has chosen the domain.
+    In an observed cluster, the group already has its required key, unless Kueue has chosen the domain.
     """
     group = branch.group
     racks = [pod.rack for pod, _ in branch.members if pod.rack is not None]
@@ -50,9 +50,9 @@ def with_topology_constraints(state: State, branch: GroupToTry) -> GroupToTry:
 
 
 def affinity_topology_key(state: State, group: Group) -> str | None:
-    """The node label of which the required Pod affinity among the members of a PodGroup asks for one value.
+    """Return the topology key by which required Pod affinity confines a whole gang to one domain, or None.
 
-    That is so if one term joins all members: each has the term, except for the one member that it selects.
+    That needs one affinity term that all members have, or all except the only member that it selects.
     """
     members = state.members_of(group.key)
     if group.policy != "gang" or group.followers or not members.pending:
@@ -72,7 +72,7 @@ def affinity_topology_key(state: State, group: Group) -> str | None:
 
 
 def topology_labels_down_to(state: State, preference: TopologyDomainRequest) -> tuple[str, ...]:
-    """The node labels from the widest level down to the preferred one, by the first Topology that has it."""
+    """Return the level labels, from widest to preferred, of the first Topology with the preferred level."""
     for levels in _levels_of_topologies(state, preference.topology):
         for at, level in enumerate(levels):
             if preference.key in (level.node_label, level.alias):

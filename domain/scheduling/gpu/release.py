@@ -17,7 +17,7 @@ def times_gangs_become_releasable(state: State, policy: GpuPolicy) -> Iterator[i
 
 
 def releasable_gangs(state: State, now: int) -> list[Group]:
-    """The roots of the gangs that have been below their minimum for long enough, oldest first."""
+    """Return the root groups of gangs below their minimum for long enough to be evicted, oldest first."""
     policy = state.policy
     found = (
         ()

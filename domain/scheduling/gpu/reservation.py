@@ -23,11 +23,11 @@ class ReservationPurpose(enum.StrEnum):
 
 
 class Reservation(NamedTuple):
-    """The `shares` of nodes for the gang `entity`. No other entity of `priority` or less may use them.
+    """Node capacity reserved for one gang or service. Others of equal or lower priority may not use it.
 
-    The gang has waited, or has expected its members, since `since_us`. The reservation ends at `until_us`;
-    with None, only when the gang starts or is gone. If `entity` is a service, its pending Pods are the
-    entities `successors`. `holds.is_exempt_from_hold` has the exceptions for a hold.
+    The gang has waited, or has expected its members, since `since_us`. The reservation ends at `until_us` or,
+    if that is None, when the gang starts or is gone. For a service, `successors` names its pending Pods. See
+    `holds.is_exempt_from_hold` for the jobs that may use held nodes anyway.
     """
 
     entity: str

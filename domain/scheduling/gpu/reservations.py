@@ -26,7 +26,7 @@ from ganger.domain.state.state import State
 
 
 def active_reservations(state: State, now: int) -> Sequence[Reservation]:
-    """The capacity kept for expected Pods, then the holds. The policy `kube-scheduler` has neither."""
+    """Return the reservations for expected Pods, then the holds. Empty under the policy `kube-scheduler`."""
     policy = state.policy
     if policy is None:
         return ()
@@ -40,7 +40,7 @@ def active_reservations(state: State, now: int) -> Sequence[Reservation]:
 
 
 def next_timer_expiry(state: State, now: int) -> int | None:
-    """The first time after `now` at which a reservation, pause or avoidance ends, or a release begins."""
+    """Return the next time that a reservation, pause or node avoidance ends, or a gang becomes evictable."""
     policy = state.policy
     assert policy is not None
     timers = state.cached(
@@ -64,7 +64,7 @@ def reservations_blocking(state: State, name: str, priority: int, now: int) -> l
 
 
 def reservations_for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
-    """The reservations that `entity` may not use. No hold applies on the nodes kept for its own Pods."""
+    """Return the reservations that a job must respect. Holds exclude the nodes kept for its own lost Pods."""
     if not (reserved := active_reservations(state, now)):
         return []
     own = [
@@ -89,7 +89,7 @@ def reservations_for_others(state: State, entity: Entity, now: int) -> list[Rese
 
 
 def node_usage_for_attempt(state: State, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-    """The node usage in which `entity` is tried with its `own` Pods. Capacity for others counts as used."""
+    """Build the node usage for trying a job's Pods, with capacity reserved for other jobs counted as used."""
     usage = usage_with_nominated(state, entity.priority, own)
     for other in reservations_for_others(state, entity, now):
         apply_reservations(usage, other.shares)
@@ -102,7 +102,7 @@ def node_usage_for_attempt(state: State, entity: Entity, own: Sequence[Pod], now
 
 
 def is_blocked_by_reservation(state: State, entity: Entity, now: int) -> bool:
-    """Whether capacity is reserved against `entity` on a node that could take one of its Pods."""
+    """Whether another job of equal or higher priority has reserved a node that could take this job's Pods."""
     if not (blocking := reservations_blocking(state, entity.name, entity.priority, now)):
         return False
     stamp = active_reservations(state, now), state.nodes.current_columns()

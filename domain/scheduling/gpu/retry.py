@@ -30,7 +30,10 @@ from ganger.domain.state.state import State
 def next_decision(
     state: State, now: int, attempt: Attempt, ahead_of: Entity | None = None
 ) -> Decision | None:
-    """The next attempt to log. With `ahead_of`, only the entities count that go before this overdue gang."""
+    """Try the queued jobs in order, and return the first decision worth logging, or None.
+
+    If a long-waiting gang is passed as `ahead_of`, only the jobs that sort ahead of it are tried.
+    """
     queue = state.queue
     due = queue.next_entity_to_try(now)
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
@@ -60,7 +63,7 @@ def next_decision(
 
 
 def attempt_has_effect(state: State, entity: Entity, decision: Decision) -> bool:
-    """Whether the new attempt of a refused `entity` changes enough to be logged."""
+    """Whether retrying a refused job did something worth logging, such as binding or evicting Pods."""
     if decision.bindings or decision.victims or isinstance(decision.payloads[-1], PreemptionPaused):
         return True
     # Other events only change a nomination or deallocate devices. They count if the cluster has changed since

@@ -47,7 +47,10 @@ _PRECISION = 2**20
 
 
 class EvictionCost(NamedTuple):
-    """The cost of victims; the smallest is best. `violations` and `run_us` are sums over their Pods."""
+    """The cost of evicting a set of victims, compared as a tuple; smaller is better.
+
+    `violations` counts the Pods that violate a PodDisruptionBudget; `run_us` sums the Pods' run times.
+    """
 
     violations: int
     highest_priority: int
@@ -57,7 +60,10 @@ class EvictionCost(NamedTuple):
 
 
 class ElasticGang(NamedTuple):
-    """A gang whose `members` are units of their own. `terminating` counts Pods for each of its PodGroups."""
+    """A gang whose Pods can be evicted one by one until it would fall below its minimum.
+
+    `members` are indexes into `VictimCosts.units`. `terminating` counts each PodGroup's terminating Pods.
+    """
 
     root: Group
     members: list[int]
@@ -65,7 +71,7 @@ class ElasticGang(NamedTuple):
 
 
 class VictimCosts:
-    """The costs of `units`. A Pod that is terminating anyway becomes a unit of its own, and costs nothing."""
+    """Computes the cost of evicting sets of victims. A terminating Pod is a separate victim with no cost."""
 
     def __init__(self, state: State, units: Iterable[DisruptionUnit], now: int) -> None:
         self.state = state
@@ -98,7 +104,7 @@ class VictimCosts:
         self._gangs = self._elastic_gang_by_unit()
 
     def _elastic_gang_by_unit(self) -> dict[int, ElasticGang]:
-        """Map each unit that is one member of another system's gang to it. Native groups are left out."""
+        """Map each single-Pod victim in a third-party gang to its gang. Native PodGroups are left out."""
         state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
             if len(pods := self.units[number].pods) == 1 and pods[0].group is not None:
@@ -119,7 +125,7 @@ class VictimCosts:
         }
 
     def victim_pools_by_max_priority(self) -> Iterable[list[int]]:
-        """For each priority, from the lowest, the units that have at most this priority."""
+        """Yield, for each priority from the lowest up, all possible victims with at most that priority."""
         for ceiling in sorted(set(self._priorities)):
             yield [number for number, priority in enumerate(self._priorities) if priority <= ceiling]
 
@@ -148,9 +154,9 @@ class VictimCosts:
         return violations
 
     def most_costly_first(self, victims: Iterable[int], before: EvictionTally | None = None) -> list[int]:
-        """The order in which to spare `victims`.
+        """Sort victims by descending cost, the order in which to try sparing them.
 
-        The cheapest victims use up the allowed disruptions, and a gang's members above its minimum.
+        Disruption budgets and a gang's spare members are charged to the cheapest victims first.
         """
         if not self._allowed and not self._gangs:
             return sorted(victims, reverse=True)
@@ -191,7 +197,7 @@ FreeByRow: TypeAlias = dict[int, ResourceAmounts]
 
 
 class PodDemand(NamedTuple):
-    """So many `pods` of one shape. Each takes `amounts`, and may go to one of `rows`."""
+    """A number of identical Pods to place, with each one's requests and the rows of the nodes it may use."""
 
     pods: int
     amounts: ResourceAmounts
@@ -208,7 +214,7 @@ class PodDemand(NamedTuple):
 
 
 class FreeResources:
-    """The free resources in `usage` for the `wanted` Pods, and those that each unit would free."""
+    """Tracks, for the resources a preemptor requests, what each node has free and each victim would free."""
 
     def __init__(self, usage: NodeUsage, costs: VictimCosts, wanted: Mapping[PodShape, int]) -> None:
         asked = {
@@ -263,7 +269,7 @@ class FreeResources:
     def free_after_eviction(
         self, free: FreeByRow, units: Iterable[int], *, evicted: bool = True
     ) -> FreeByRow:
-        """Return what is free on the nodes of `units` once they are evicted, or else are back."""
+        """Return the free resources on the victims' nodes after eviction (undone if `evicted` is False)."""
         changed: FreeByRow = {}
         for unit in units:
             for row, amounts in self.freed_by_evicting_unit(unit).items():
@@ -281,10 +287,10 @@ class FreeResources:
     def estimate_eviction_per_node(
         self, demand: PodDemand, free: FreeByRow, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
-        """One tuple for each node on which a Pod fits without the units of `pool` that are not `gone` yet.
+        """Return a low estimate of the eviction cost on each node where evicting from `pool` fits a Pod.
 
-        The tuple has the row, and how many Pods then fit. Three numbers follow, about the Pods that must be
-        evicted there in any case: their GPUs, their run time, and their most costly unit, or -1.
+        Each tuple is (node row, Pods that then fit, GPUs, run time, most costly victim or -1). The last three
+        cover only the Pods that must be evicted there in any case. Victims in `gone` are evicted already.
         """
         rows = np.array(sorted(demand.rows), dtype=np.int64)
         pods = np.flatnonzero(np.isin(self._row, rows))
@@ -307,7 +313,7 @@ class FreeResources:
 
 
 class VictimPlan(NamedTuple):
-    """The victims so far, and what is free without them and with the Pods that are planned."""
+    """A preemption plan in progress: the victims so far, and the resources left after the planned Pods."""
 
     victims: set[int]
     tally: EvictionTally
@@ -315,7 +321,10 @@ class VictimPlan(NamedTuple):
 
 
 class VictimOffer(NamedTuple):
-    """The `victims` for one more Pod on `row`. `price` is budgets, GPUs and time per Pod gained."""
+    """The victims whose eviction lets one more Pod fit on a node.
+
+    `price` is their budget violations, GPUs and run time, divided by the number of Pods that then fit.
+    """
 
     price: tuple[int, int, int]
     row: int
@@ -323,7 +332,10 @@ class VictimOffer(NamedTuple):
 
 
 class VictimPlanner:
-    """Plans for the Pods that are `placed` in `cleared`, a usage without any of the units."""
+    """Greedily chooses cheap victims, by resources, to make room for a preemptor's Pods.
+
+    `cleared` is the node usage with all possible victims removed, and `placed` are the Pods that fit in it.
+    """
 
     def __init__(
         self, costs: VictimCosts, resources: FreeResources, cleared: NodeUsage, placed: Sequence[PlacedPod]

@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 def evictable_units(
     state: State, name: str, priority: int, now: int, *, may_preempt: bool = True
 ) -> list[DisruptionUnit]:
-    """Return the units that the entity `name` of `priority` may evict, in any order."""
+    """Return the Pods and whole gangs that the named job may evict, in any order."""
     units = units_below_priority(state, priority) if may_preempt else []
     released = releasable_units_for(state, name, priority, now) if state.gpu.vacancies else []
     found = (
@@ -60,7 +60,7 @@ def replace_pods_with_whole_gangs(
 
 
 def _count_pods_by_gang(state: State, pods: Iterable[Pod]) -> dict[str, tuple[Group, Counter[str]]]:
-    """The roots of gangs of other systems, each with how many of `pods` are in each of its PodGroups."""
+    """Map each third-party gang among `pods` to its root group and the number of those Pods per PodGroup."""
     gangs: dict[str, tuple[Group, Counter[str]]] = {}
     for leaf, count in Counter(pod.group for pod in pods if pod.group is not None).items():
         root = state.chain_to_root(leaf).root

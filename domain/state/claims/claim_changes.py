@@ -36,7 +36,7 @@ class ChangedManifest(NamedTuple):
 
 
 def manifest_after_change(state: State, change: ev.ClaimChange) -> ChangedManifest:
-    """Return the manifest that `change` produces. Raise CorruptLog if it cannot have happened."""
+    """Return the claim or volume manifest with a scheduler's change applied. Raises CorruptLog if invalid."""
     if isinstance(change, ev.VolumeChosen):
         return _manifest_after_volume_choice(state, change)
     claim = _current_manifest(state, RESOURCE_CLAIM.name, change.claim)
@@ -101,7 +101,10 @@ _Manifest: TypeAlias = dict[str, Any]
 
 
 def reapply_unconfirmed_choice(kind: str, stored: StoredObject, chosen: bytes) -> None:
-    """Merge ganger's choice from `chosen`, the previous body, into the newly observed `stored.body`."""
+    """Reapply ganger's volume or device choice to a newly observed object that does not show it yet.
+
+    `chosen` is the previous manifest, which has the choice. `stored` is updated in place.
+    """
     before, seen = stored.observed, stored.body
     stored.observed = b""
     if seen != before:

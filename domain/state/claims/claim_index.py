@@ -41,7 +41,7 @@ class ClaimIndex:
         return bool(self._named_by)
 
     def pending_pods_of(self, claim: str) -> list[str]:
-        """The keys of the pending Pods that may use the claim with this subject, sorted."""
+        """Return the sorted keys of the pending Pods that name a claim, given as `Kind/namespace/name`."""
         return sorted(self._pending.get(claim, ()))
 
     def add_pending(self, pod: Claimant, profile: Profile) -> None:
@@ -71,7 +71,7 @@ class ClaimIndex:
 
 
 def claims_named_by(pod: Claimant) -> Iterator[str]:
-    """The subjects of the claims that `pod` or its group names. They can repeat, and need not exist."""
+    """Yield `Kind/namespace/name` for each claim of a Pod or its group. Claims can repeat or be missing."""
     if pod.volumes is not None:
         yield from (f"PersistentVolumeClaim/{key}" for key in pod.volumes.claim_keys(pod.key))
     namespace = pod.key.partition("/")[0]

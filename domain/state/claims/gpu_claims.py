@@ -26,7 +26,7 @@ from ganger.domain.state.objects import Pod
 
 
 class ClaimedGpus(NamedTuple):
-    """The `gpus` that a Pod gets, beyond its requests, through the ResourceClaims with the keys `claims`."""
+    """The GPUs that a Pod gets through DRA beyond its requests, and the keys of its ResourceClaims."""
 
     gpus: int
     shape: PodShape
@@ -55,7 +55,7 @@ class GpuClaims:
         return other
 
     def count_node_gpus(self, devices: DeviceObjects, node: str) -> int:
-        """Return the number of GPUs that the ResourceSlices give to `node` alone."""
+        """Count the GPUs in ResourceSlices that are local to `node`, not shared with other nodes."""
         from ganger.domain.devices.picks import cached_selector_result  # CEL is slow to import
 
         return sum(
@@ -69,9 +69,9 @@ class GpuClaims:
         )
 
     def count_pod_gpus(self, devices: DeviceObjects, pod: Pod) -> ClaimedGpus | None:
-        """Count the GPUs that `pod` claims; None if no change of a claim can give it one.
+        """Count a Pod's DRA GPUs; None if it uses no DRA, or no DeviceClass is for GPUs.
 
-        Of a request with alternatives, the first counts.
+        For a request with alternatives, only the first alternative counts.
         """
         if not self.classes:
             return None

@@ -21,7 +21,7 @@ NO_EXTENDED_RESOURCES: Final = (
 
 
 def unsupported_claim_message(state: State, pod: Pod) -> str | None:
-    """Return why ganger refuses `pod` on every node for its claims; None if it does not."""
+    """Return why ganger cannot handle the Pod's volume or device claims; None if it can."""
     if unread := next(chain(unread_volume_kinds(state, pod), unread_device_kinds(state, pod)), None):
         return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     try:
@@ -43,7 +43,7 @@ def unsupported_claim_message(state: State, pod: Pod) -> str | None:
 
 
 def unsupported_allocation_message(chosen: Iterable[ev.ClaimPayload]) -> str | None:
-    """Return why ganger cannot write the devices that an attempt has `chosen`; None if it can."""
+    """Return why ganger cannot write these device allocations to a real cluster; None if it can."""
     for each in chosen:
         if isinstance(each, ev.ResourceClaimAdded):
             return NO_EXTENDED_RESOURCES

@@ -46,12 +46,12 @@ REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {
 def reduce_with_gpu_policy(
     reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """Call `reduce` for `payload`, and record what the event means to the policy."""
+    """Apply an event with the given reducer, then update the state of the policy `gpu`."""
     part = state.gpu
     setbacks = part.setbacks
     field = "pod" if isinstance(payload, ev.PodBound) else POD_KEY_FIELDS.get(type(payload))
     key = getattr(payload, field) if field and state.read_objects else None
-    before = None if key is None else job_records.capture_pod_before(state, key, payload)
+    before = None if key is None else job_records.capture_pod_before_event(state, key, payload)
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
     if follows_pods and type(payload) in POD_KEY_FIELDS:
         _reduce_pod_event(reduce, state, payload, position, at)
@@ -80,9 +80,9 @@ def reduce_with_gpu_policy(
 
 
 def _reorder_returning_pods(state: State, changed: str, position: int, at: int, *, is_new: bool) -> None:
-    """Move the `changed` Pod ahead in the queue if it replaces a lost Pod.
+    """Give a new Pod that replaces a lost Pod an earlier queue position.
 
-    Move those back whose return window of an hour is over. They keep their wait.
+    An hour after the loss, such Pods lose that advantage, but their waiting time still counts.
     """
     ahead, entities = state.gpu.ahead, state.queue.entities
     some_end = min(ahead.values())[0] <= at
@@ -124,7 +124,7 @@ def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, positi
 def _reduce_node_event(
     reduce: Reducer, state: State, changed: ev.NodeUpdated | ev.NodeDeleted, position: int, at: int
 ) -> None:
-    """Apply a node event, and reopen the node if it shows signs of a repair, such as an uncordon."""
+    """Apply a node event, and stop avoiding a faulty node if it seems repaired (say, uncordoned)."""
     node = changed.key
     is_relevant = node in state.nodes and getattr(changed, "object", None) is not UNSET
     before = state.nodes.facts(node) if is_relevant else None
@@ -152,9 +152,10 @@ def rebuild_gpu_policy_state(state: State, at: int) -> None:
 
 
 def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
-    """Drop the holds of gangs that have started, preempt, are gated or are gone. No event marks that.
+    """Drop the node reservations of gangs that have started, are preempting, are gated or are gone.
 
-    If the gang has got its nodes by the attempt `after`, its namespace has had its turn.
+    No event marks that. If a scheduling attempt ended the reservation, record the time for the gang's
+    namespace, so that the fair order can give other namespaces their turn.
     """
     part = state.gpu
     for name in list(part.holds):
@@ -168,9 +169,9 @@ def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
 
 
 def _count_hold_bypasses(state: State, pod: Pod, node: str, *, has_come: bool) -> None:
-    """Count the higher priorities that start on a held `node`, as `pod` comes to it or leaves it.
+    """Record the higher-priority jobs that start on a node reserved for a waiting gang.
 
-    The count begins again whenever another Pod leaves, since the hold has then made progress.
+    The record is cleared when a Pod without higher priority leaves the node: the gang has then made progress.
     """
     holds, root = state.gpu.holds, state.group_of(state.entity_name(pod))
     priority = pod.spec.priority if root is None else root.priority

@@ -37,7 +37,7 @@ _REVISIONS: Final = ("controller-revision-hash", "pod-template-hash")
 
 
 def job_subject_of(state: State, pod: Pod) -> str:
-    """Return the subject that `pod` shares with its replacements: its gang, its controller, or itself."""
+    """Return the ID (`Kind/namespace/name`) of the Pod's job: its gang, its controller, or the Pod."""
     return (pod.group is None and controller_of(pod)) or state.entity_name(pod)
 
 
@@ -46,7 +46,7 @@ def job_subject_of_entity(state: State, entity: Entity) -> str:
 
 
 def job_record_of(state: State, pod: Pod) -> JobRecord | None:
-    """Return the record of the job of `pod`. A rollout is a new job, so its Pods have none at first."""
+    """Return the history of the Pod's job; None if it has none for this Pod template revision."""
     record = state.gpu.jobs.get(job_subject_of(state, pod)) if state.gpu.jobs else None
     return record if record is not None and record.revision == _template_revision_of(pod) else None
 
@@ -78,7 +78,7 @@ class PodBeforeEvent(NamedTuple):
     waiting_since: int | None
 
 
-def capture_pod_before(state: State, key: str, payload: ev.Payload) -> PodBeforeEvent | None:
+def capture_pod_before_event(state: State, key: str, payload: ev.Payload) -> PodBeforeEvent | None:
     if (pod := state.pods.get(key)) is None:
         return None
     entity = state.entity_of(pod) if type(payload) in (ev.PodAssumed, ev.PodBound) else None
@@ -112,7 +112,7 @@ def update_job_record(
 
 
 def has_entity_started(state: State, name: str) -> bool:
-    """Whether the entity `name`, of which a Pod has just been bound, has its minimum for certain."""
+    """Whether a just-bound Pod has started its job: a gang needs its minimum, with no binding pending."""
     root = state.group_of(name)
     return root is None or (state.has_minimum(root) and not is_being_bound(state, name))
 
@@ -125,7 +125,7 @@ def is_being_bound(state: State, name: str) -> bool:
 
 
 def is_preemption_victim(pod: Pod) -> bool:
-    """Return whether the scheduler has evicted `pod`. Then its capacity is meant for the preemptor."""
+    """Whether the scheduler has evicted the Pod to free capacity for a preemptor."""
     return pod.disruption is not None and pod.disruption.reason == PREEMPTED
 
 
@@ -138,7 +138,10 @@ def _template_revision_of(pod: Pod) -> str:
 
 
 def _get_or_create_record(state: State, before: PodBeforeEvent) -> JobRecord | None:
-    """Return the job's record, or a new one for a job older than the log; None if no owner wants Pods."""
+    """Return the history record of the Pod's job, or a new record if there is none.
+
+    Return None for an old Pod of a rollout, or if a new record is needed but no owner wants Pods.
+    """
     record, revision = state.gpu.jobs.get(before.job), _template_revision_of(before.pod)
     if record is not None and (record.revision == revision or before.waiting_since is None):
         return record if record.revision == revision else None  # an old Pod of a rollout is no loss
@@ -154,7 +157,7 @@ def _get_or_create_record(state: State, before: PodBeforeEvent) -> JobRecord | N
 def _job_record_after_start(
     state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool
 ) -> JobRecord:
-    """Return `record` once `pod` is bound. Unless `is_whole`, its gang has never got its minimum."""
+    """Return the job's record, updated for a start. `is_whole` says whether the gang got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
     if pause is not None and pause.victims:
         record = replace(record, unpaid=pause, pause=None)
@@ -229,7 +232,7 @@ def _still_has_minimum(state: State, gang: str) -> bool:
 
 
 def _match_new_pod_to_lost_pod(state: State, pod: Pod, at: int) -> None:
-    """Let `pod` take the queue position of a Pod that its job has lost, via `GpuPolicyState.ahead`."""
+    """Let a new Pod inherit the queue position of a Pod that its job has recently lost."""
     record, part = job_record_of(state, pod), state.gpu
     if record is not None and record.lacking:
         end = return_window_end(record)
@@ -241,7 +244,7 @@ def _match_new_pod_to_lost_pod(state: State, pod: Pod, at: int) -> None:
 
 
 def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
-    """Return how long the job had waited before it started, if `entity` replaces lost Pods; else 0."""
+    """Return the waiting time that replacement Pods inherit from their job's last start; else 0."""
     if entity.is_pod:
         return state.gpu.ahead.get(entity.name, (0, 0))[1]
     record = job_record_of(state, newest)
@@ -254,7 +257,10 @@ def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
 
 
 def goes_first_in_namespace(state: State, entity: Entity) -> bool:
-    """Whether `entity` replaces a lost Pod, under `fair`: in other orders it would pass other teams."""
+    """Whether the entity is a replacement for a lost Pod, and so leads its namespace's queue.
+
+    Only under the queue order `fair`: in other orders it would overtake other teams.
+    """
     return entity.name in state.gpu.ahead and state.policy is not None and state.policy.order == FAIR
 
 

@@ -23,7 +23,7 @@ _PER_POD_LABELS: Final = INDEX_LABELS | POD_NAME_LABELS
 
 
 def has_minimum_with_followers(state: State, root: Group) -> bool:
-    """Whether `root` lacks its minimum, but reaches it with the followers of its pending leaders.
+    """Whether a gang reaches minCount only by counting follower Pods that do not exist yet.
 
     Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
     """
@@ -37,7 +37,7 @@ def has_minimum_with_followers(state: State, root: Group) -> bool:
 
 
 def is_below_task_minimum(state: State, root: Group) -> bool:
-    """Whether a task of `root`, which has not started, has fewer Pods than its minimum."""
+    """Whether a gang that has not started has too few Pods for one of Volcano's `minTaskMember`."""
     members = state.members_of(root.key)
     if not root.task_minimums or state.policy is None or members.bound:
         return False
@@ -49,8 +49,8 @@ def is_below_task_minimum(state: State, root: Group) -> bool:
 def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     """The keys of the members of a PodGroup for which no other member can stand in.
 
-    These are, as far as the minimum has places for them: the minimum of each task, the Pods that are the only
-    ones of their templates, and index 0. Empty if the group needs all its members anyway.
+    These are the minimum Pods of each Volcano task and, if they fit within minCount, the Pods with a unique
+    template and the Pods with index 0. Empty if the group needs all its members anyway.
     """
     members = state.members_of(group.key)
     if group.policy != "gang" or (members.created_count <= group.min_count and not group.task_minimums):

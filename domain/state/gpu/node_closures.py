@@ -24,7 +24,7 @@ _LONGEST_CLOSURE_US: Final = 4 * 3600 * SECOND
 
 
 def is_closed_to_namespace(errors: DeviceErrors, namespace: str) -> bool:
-    """Whether the node has been closed to the Pods of `namespace`, and has not admitted one since."""
+    """Whether device errors have closed a node to the namespace, with no successful Pod start since."""
     return errors.times > 0 and errors.namespace in (None, namespace)
 
 
@@ -45,7 +45,10 @@ def record_device_error(state: State, node: str, job: str, at: int) -> None:
 
 
 def track_probe_pod(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
-    """Track the Pod that probes a closed node. `pod` may be gone; `was_placed` is its earlier state."""
+    """Track the one Pod that tests a node closed for device errors; reopen the node if it is admitted.
+
+    The Pod may be deleted already. `was_placed` says whether it was on a node before the event.
+    """
     by_node = state.gpu.setbacks.device_errors
     is_placed = pod.key in state.pods and pod.node is not None and not pod.terminal
     for node, errors in list(by_node.items()) if pod.spec.extended else ():
@@ -64,7 +67,7 @@ def track_probe_pod(state: State, pod: Pod, position: int, *, was_placed: bool, 
 
 
 def reopen_changed_node(state: State, node: str, at: int, *, forgets: bool) -> None:
-    """Let one job try the node at once, since it may have been repaired. Forget a deleted node."""
+    """Let one job test a closed node that may have been repaired; drop the record of a deleted node."""
     by_node = state.gpu.setbacks.device_errors
     if (errors := by_node.pop(node, None)) is not None and node in state.nodes:
         times = min(errors.times, 1) if forgets else errors.times

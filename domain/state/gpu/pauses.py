@@ -23,7 +23,10 @@ def exponential_backoff(length: int, times: int) -> int:
 
 
 def preemption_pause(state: State, entity: Entity) -> Pause | None:
-    """The record of the evictions for `entity`, with the longest pause among the single Pods of its job."""
+    """Return the entity's preemption backoff and its victims so far; None if there is no record.
+
+    Single Pods of the same controller share the longest backoff among them.
+    """
     preemptions = state.gpu.setbacks.preemptions
     pause = preemptions.get(entity.name)
     if (
@@ -72,7 +75,7 @@ def record_victim(state: State, evicted: ev.PodEvicted) -> None:
 
 
 def forget_spared_victim(state: State, key: str) -> None:
-    """Forget the victim `key`: an eviction that was called off has cost nothing, so no pause follows."""
+    """Remove a Pod whose eviction was cancelled from the victim lists, so that it causes no backoff."""
     preemptions = state.gpu.setbacks.preemptions
     for name, pause in list(preemptions.items()):
         if key in pause.victims:
@@ -80,7 +83,7 @@ def forget_spared_victim(state: State, key: str) -> None:
 
 
 def record_refilled_node(state: State, pod: Pod, node: str) -> None:
-    """Make a preemptor try its nominated `node` last, if another scheduler has put `pod` there."""
+    """Record that another scheduler put a Pod on a preemptor's nominated node, to try that node last."""
     preemptions = state.gpu.setbacks.preemptions
     if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
         return
@@ -97,7 +100,7 @@ def drop_pause_if_started(state: State, pod: Pod) -> None:
 
 
 def drop_ended_pauses(state: State) -> None:
-    """Forget the entities that wait no more. A Pod that is only assumed can still come back."""
+    """Drop the backoff records of entities that have left the queue, unless a binding is pending."""
     setbacks = state.gpu.setbacks
     for pauses in (setbacks.preemptions, setbacks.holds):
         for name in [name for name in pauses if name not in state.queue.entities]:

@@ -32,7 +32,7 @@ class PodsByNode:
         return self._keys.get(node, ())
 
     def cache_and_changed_nodes(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
-        """The caller's cache under the key `about`, and a set that collects the nodes on which Pods change.
+        """Return the cache dict for a key, and a set that collects the nodes whose Pods change.
 
         Only the most recently used caches are retained.
         """
@@ -55,7 +55,7 @@ class PodsByNode:
 
 
 class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The nodes that are reserved for a waiting gang (`room`), without a break since `since_us`."""
+    """The nodes that are reserved for a waiting gang, and when that reservation began."""
 
     room: tuple[HeldRoom, ...]
     since_us: int
@@ -67,7 +67,7 @@ class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class GpuPolicyState:
-    """The fields of the policy `gpu`, set by `gpu.fold`. The values are frozen, so copies share them."""
+    """The state of the scheduling policy `gpu`. Its values are immutable, so copies share them."""
 
     def __init__(self) -> None:
         self.policy: GpuPolicy | None = None
@@ -105,13 +105,13 @@ class GpuPolicyState:
         return other
 
     def pods_by_node(self, pods: Iterable[Pod]) -> PodsByNode:
-        """Return the index, built on first use from `pods`, which are all Pods of the State."""
+        """Return the index of Pods by node, built on first use. Pass all Pods of the State."""
         if self._residents is None:
             self._residents = PodsByNode(pods)
         return self._residents
 
     def update_gpu_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
-        """Record that `count` Pods like `pod` have come to `node`, or with -1 that `pod` has left it."""
+        """Update GPU usage and indexes after Pods came to a node (`count` > 0) or one left it (-1)."""
         if self._residents is not None:
             (self._residents.add if count > 0 else self._residents.remove)(node, pod.key)
         if count < 0:
@@ -137,7 +137,7 @@ def namespace_of_job(job: str) -> str:
 
 
 class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The record that `node` has refused Pods of one job `times` in a row, last `pod` at `at_us`."""
+    """A node's failures to bind or admit one job's Pods: how many in a row, and the latest one."""
 
     node: str
     pod: str
@@ -155,12 +155,12 @@ class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     @property
     def backoff_end_us(self) -> int:
-        """The time until which the job skips the node, even if it cannot do without it."""
+        """The time until which the job skips the node, even if it cannot start without that node."""
         return min(self.until_us, self.at_us + LONGEST_BACKOFF_US)
 
 
 class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The `jobs` whose Pods a kubelet has rejected for their devices since it last admitted such a Pod."""
+    """A node's device allocation failures since its last success: the jobs hit, and any closure."""
 
     jobs: tuple[str, ...] = ()
     times: int = 0
@@ -172,13 +172,13 @@ class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     @property
     def namespace(self) -> str | None:
-        """The one namespace of all `jobs`, to which alone the node is closed; None if there are several."""
+        """The only namespace that had errors, and so is barred from the node; None if several had."""
         first, *others = set(map(namespace_of_job, self.jobs))
         return None if others else first
 
 
 class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """The record of how often an entity's preemption or hold was paused, and until when."""
+    """The backoff of a job's preemptions or node reservations: how often it began, and its end."""
 
     times: int = 0
     until_us: int = 0
@@ -193,7 +193,7 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
 class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The history of a job that has started: its wait, its lost Pods and its pauses.
 
-    `owner` replaces its Pods. `revision` is that of the template of a service.
+    `owner` is the controller that recreates its Pods. `revision` is the Pod template hash of a service.
     """
 
     owner: str
@@ -223,7 +223,10 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Setbacks(msgspec.Struct, array_like=True):
-    """Stuck Pods, refusing nodes and pauses. The values in the fields are frozen."""
+    """The failures that the policy `gpu` tracks: stuck Pods, nodes that rejected Pods, and backoffs.
+
+    The values in its dicts are immutable.
+    """
 
     stuck: dict[str, int] = {}
     """Since when each stuck Pod has been stuck, by its key."""
@@ -240,7 +243,7 @@ class Setbacks(msgspec.Struct, array_like=True):
         return bool(self.refusals or self.device_errors)
 
     def expiry_times(self) -> list[int]:
-        """The times at which a node can be tried again, or a pause ends, without an event."""
+        """Return the times at which node backoffs and pauses expire. No event marks these times."""
         if not (self.refusals or self.device_errors or self.preemptions or self.holds):
             return []
         refusals = [each for of_job in self.refusals.values() for each in of_job]

@@ -66,7 +66,10 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
 def _requeue_with_backoff(
     state: State, entity: Entity, refusals: Sequence[NodeRefusal], position: int, at: int
 ) -> None:
-    """Requeue with a second more backoff for each refusal on that node; on any, if the job is at fault."""
+    """Requeue an entity that a node has refused, with one more second of backoff per refusal.
+
+    Only the last node's refusals count, unless so many nodes have refused that the job itself is at fault.
+    """
     is_at_fault = len(refusals) > _MAX_REFUSALS_BLAMED_ON_NODES
     if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
         newest = max(state.pending_pods_of(entity), key=lambda pod: pod.created_us)
@@ -81,10 +84,10 @@ def _requeue_with_backoff(
 def _build_refusal(
     state: State, job: str, last: NodeRefusal | None, refused: ev.NodeRefused, at: int
 ) -> NodeRefusal:
-    """Build the record by which the job skips the node for as long as the node has refused it so far.
+    """Build the record that makes a job skip a node that has refused its Pod.
 
-    If other jobs of its namespace skip the node for the same reason, their time counts. Else each job of a
-    long queue would find out for itself.
+    The skip lasts as long as the node has been refusing so far. Refusals of other jobs in the namespace count
+    too if the reason is the same, so that not every queued job has to fail there first.
     """
     namespace, root = namespace_of_job(job), state.group_of(job)
     of_jobs = (
@@ -120,7 +123,10 @@ def _drop_refusals_of_ended_jobs(state: State, at: int) -> None:
 
 
 def drop_outdated_refusals(state: State, pod: Pod, *, is_admitted: bool) -> None:
-    """Forget the refusal of a node that has admitted `pod`, and the refused bindings of a deleted `pod`."""
+    """Forget that a node refused a job once it admits the job's Pod, or the refused Pod is deleted.
+
+    A deletion clears only refused bindings, not rejections by the kubelet.
+    """
     if refusals := state.gpu.setbacks.refusals.get(job := job_subject_of(state, pod)):
         left = (
             each
@@ -132,7 +138,7 @@ def drop_outdated_refusals(state: State, pod: Pod, *, is_admitted: bool) -> None
 
 
 def stop_skipping_node(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
-    """Stop skipping `node`, which may have been repaired. With `forgets`, stop trying it last too."""
+    """Let jobs retry a node that may have been repaired. With `forgets`, erase its refusals too."""
     refusals = state.gpu.setbacks.refusals
     jobs = dict.fromkeys(job for job, found in refusals.items() if any(each.node == node for each in found))
     for job in jobs:

@@ -45,7 +45,7 @@ def add_replica_vacancy(state: State, service: str, vacancy: Vacancy, at: int) -
 
 
 def fill_replica_vacancy(state: State, service: str, pod: Pod, at: int) -> None:
-    """Let `pod` fill a vacancy on its own node, if there is one."""
+    """Count a newly placed Pod as the replacement of a replica lost on the same node, if any."""
     lost = list(state.gpu.lost_replicas.get(service, ()))
     if filled := next((each for each in lost if each.node == pod.node), None):
         lost.remove(filled)
@@ -59,7 +59,7 @@ def refresh_service_vacancies(state: State, changed: ev.ObjectObserved | ev.Obje
 
 
 def _store_lost_replicas(state: State, service: str, lost: list[Vacancy], at: int) -> None:
-    """Store the vacancies in `lost` that are recent and still wanted."""
+    """Store a service's lost replicas, except those that have expired or need no replacement."""
     state.gpu.lost_replicas.pop(service, None)
     keep_us = state.policy and state.policy.hold_for_lost_member_us
     recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]

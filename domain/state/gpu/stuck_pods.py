@@ -16,7 +16,7 @@ from ganger.domain.state.state import State
 
 
 def new_stuck_events(state: State, now: int) -> list[PodStuck]:
-    """The events for the Pods that are stuck at `now`, and have no such event yet."""
+    """Return a PodStuck event for each Pod that has been terminating too long and has none yet."""
     if not state.gpu.terminating:
         return []
     due = sorted(
@@ -62,7 +62,7 @@ def is_node_unreachable(state: State, node: str) -> bool:
 
 
 def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> None:
-    """Record the Pod, and wake the preemptors that wait for it. They may choose other victims at once."""
+    """Mark a terminating Pod as stuck, and let the preemptors that wait for it choose other victims."""
     pod, setbacks = state.pods.get(stuck.pod), state.gpu.setbacks
     if pod is None or pod.uid != stuck.uid or pod.key not in state.gpu.terminating:
         raise CorruptLog(f"Pod {stuck.pod} cannot be stuck: it is not terminating on a node")

@@ -29,7 +29,7 @@ from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will
 
 
 class _BoundMember(NamedTuple):
-    """A Pod on a node, as it was just before or just after an event. The record `pod` itself may change."""
+    """A snapshot of a Pod's placement just before or after an event, since the Pod itself is mutable."""
 
     pod: Pod
     node: str
@@ -40,7 +40,7 @@ class _BoundMember(NamedTuple):
 def reduce_with_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """Call `reduce` for `payload`, and update the vacancies of the gang or the service that it is about."""
+    """Apply an event with the given reducer, and track which Pods its gang or service now lacks."""
     key = getattr(payload, POD_KEY_FIELDS[type(payload)]) if type(payload) in POD_KEY_FIELDS else ""
     before = state.pods.get(key)
     service, was = (
@@ -122,7 +122,7 @@ def _reduce_with_gang_vacancies(
 
 
 def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, str]:
-    """The keys of the group and of the Pod that `payload` is about. Other events have no group."""
+    """Return the group key and the Pod key of a Pod event; (None, "") for other events."""
     match payload:
         case ev.PodAdded():
             return payload.group, payload.key
@@ -139,7 +139,7 @@ def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, 
 
 
 def _drop_expired_vacancies(state: State, at: int) -> None:
-    """Forget the gangs without Pods on nodes whose vacancies are over, or whose jobs have ended."""
+    """For gangs with no Pod on a node, forget the lost members whose replacement is no longer expected."""
     for name in [name for name, found in state.gpu.vacancies.items() if found.expected]:
         if (root := state.group_of(name)) is None or not state.has_bound_pods(root):
             _store_vacancies(state, name, at)
@@ -181,9 +181,9 @@ _GROUP_EVENTS = (
 
 
 def _group_of_terminating_pod(state: State, key: str) -> str:
-    """The group whose vacancy waits for the terminating Pod `key` to end; empty if there is no such group.
+    """Return the key of the group that recorded this terminating Pod as lost; empty if none did.
 
-    The event may not name that group, since the Pod leaves it when its successor is pending.
+    The event may not name the group, since a Pod leaves its group once its replacement is pending.
     """
     pod = state.pods.get(key)
     if pod is None or pod.deletion is None:
@@ -199,7 +199,10 @@ def _as_bound_member(state: State, pod: Pod | None) -> _BoundMember | None:
 
 
 def build_vacancy(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
-    """Build the vacancy for `member`. An operator's Job is no controller: the operator recreates it."""
+    """Build the record of a lost Pod whose replacement is expected.
+
+    A Job that an operator owns is not recorded as the controller, since the operator recreates that Job.
+    """
     shape, owner = _without_inter_pod_rules(shape), operator_job_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
@@ -215,7 +218,7 @@ def _without_inter_pod_rules(shape: PodShape) -> PodShape:
 def _vacancies_after_failed_binding(
     state: State, name: str, vacancies: Vacancies, was: _BoundMember, at: int
 ) -> Vacancies:
-    """Update `vacancies` for a member that is pending again. If none was bound, nothing more is lost."""
+    """Return a gang's missing members after a failed binding. If no member is bound, it adds no loss."""
     root = state.group_of(name)
     if root is None or not state.has_bound_pods(root):
         return Vacancies(vacancies.before_binding)
@@ -231,7 +234,7 @@ def _vacancies_after_failed_binding(
 def _vacancies_after_leaving(
     state: State, before: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
 ) -> Vacancies:
-    """Return `before`, updated for a `pod` that has ended, is gone or is stuck."""
+    """Return a gang's missing members, updated for a Pod that has ended, is deleted or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
         of_pod = [each for each in before.expected if each.pod == pod.key and each.since_us is None]
         # The gang goes on without it.
@@ -257,7 +260,7 @@ def _has_running_member(state: State, group: str) -> bool:
 def _vacancies_after_joining(
     state: State, before: Vacancies, group: str, member: _BoundMember, at: int
 ) -> Vacancies:
-    """Return `before`, updated for a `member` that has got its node."""
+    """Return a gang's missing members, updated for a Pod that has just got a node."""
     pod, expected = member.pod, list(before.expected)
     # 1. A leader and its followers replace lost members, first those in the leader's topology domain.
     if followers := follower_vacancies(state, pod, member.node, at):
@@ -286,13 +289,16 @@ def _vacancies_after_joining(
 
 
 def _is_in_domain_of(state: State, follower: Vacancy, node: str | None) -> bool:
-    """Whether `node` matches the node selector of `follower`, which names the domain of its leader."""
+    """Whether the node is in the leader Pod's topology domain, by the follower's node selector."""
     labels = state.nodes.facts(node).labels if node is not None and node in state.nodes else {}
     return all(labels.get(key) == value for key, value in follower.shape.node_selector)
 
 
 def follower_vacancies(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
-    """The followers that an operator creates once `pod` has `node`, for the topology domain of that node."""
+    """Return a placeholder for each follower Pod that an operator will create once this leader is placed.
+
+    The placeholders are restricted to the topology domain of the leader's node.
+    """
     own = state.groups.get(group := pod.group or "")
     followers = None if own is None else own.followers_of(pod)
     if followers is None or node not in state.nodes:
@@ -311,10 +317,10 @@ def _sorted_positive_counts(counts: Counter[str]) -> tuple[tuple[str, int], ...]
 def _store_vacancies(
     state: State, name: str, at: int, updated: Vacancies | None = None, *, is_certain: bool = True
 ) -> None:
-    """Store `updated`, or else its present vacancies, for the gang `name`, and since when it lacks its
-    minimum.
+    """Store a gang's missing members, and since when the gang has been below its minimum.
 
-    A Pod that is only assumed may still lose its node. Then `is_certain` is false, and `short_us` stays.
+    Without `updated`, the stored record is refreshed. `is_certain` is false while a Pod is only assumed and
+    may still lose its node; that time is then left unchanged.
     """
     before, root = state.gpu.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
     if root is not None and (root.parent is not None or root.policy != "gang"):
@@ -336,7 +342,7 @@ def _store_vacancies(
 
 
 def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) -> bool:
-    """Whether the gang `name`, which has no Pods on nodes, still expects a replacement for `lost`."""
+    """Whether a gang that has no Pods on nodes still expects a replacement for this lost member."""
     keep_us, record = state.policy and state.policy.hold_for_lost_member_us, state.gpu.jobs.get(name)
     if not keep_us or lost.node is None or not will_replace_lost_pod(state.read_objects, lost):
         return False
@@ -348,6 +354,6 @@ def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) ->
 
 
 def count_stuck_members(state: State) -> Counter[str]:
-    """Count the stuck Pods of each PodGroup. They are on nodes, but count as lost."""
+    """Count each PodGroup's Pods that are stuck terminating. Though on nodes, they count as lost."""
     pods = (state.pods.get(key) for key in state.gpu.setbacks.stuck)
     return Counter(pod.group for pod in pods if pod and pod.group and not pod.terminal)

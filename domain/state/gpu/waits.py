@@ -29,9 +29,9 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
 
 
 def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
-    """Move the start of the wait of `entity` back to the earliest time that the cluster shows.
+    """Move the start of an entity's waiting time back to the earliest time that the cluster reports.
 
-    Of its pending Pods, `newest` came into the log last.
+    `newest` is its pending Pod that was logged last.
     """
     wait = newest.wait
     entity.admitted_us = None
@@ -54,7 +54,7 @@ def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest
 
 
 def _gang_ready_time(state: State, entity: Entity, root: Group) -> int:
-    """Return when the gang first had its object, its minimum, a pending Pod, and no gates."""
+    """Return when a gang became schedulable: its group existed, with enough Pods, one pending, none gated."""
     pods = list(state.pending_pods_of(entity))
     times = [
         min(map(_pod_wait_start, pods)),

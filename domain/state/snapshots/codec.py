@@ -94,7 +94,7 @@ def encode_state(state: State) -> bytes:
 
 
 def snapshot_parts_by_name(state: State) -> dict[str, object]:
-    """Return the parts that `encode_state` encodes, by name, with records by key and not in columns."""
+    """Return a snapshot's contents as a dict by field name, with records by key instead of in columns."""
     image = _to_encoded_state(state)
     return msgspec.structs.asdict(image) | {
         "pods": state.pods,
@@ -109,9 +109,9 @@ def snapshot_parts_by_name(state: State) -> dict[str, object]:
 
 
 def copy_state(state: State) -> State:
-    """Return an equal State whose indexes are derived anew. That takes much longer than `State.fork`.
+    """Copy a State by encoding and decoding it, which rebuilds its indexes. Much slower than `State.fork`.
 
-    It shares the specs of Pods, which never change and can be most of a State.
+    The copy shares the Pod specs, which are immutable and can be most of a State.
     """
     image = _to_encoded_state(state)
     specs, image.pods.specs.values = image.pods.specs.values, []

@@ -51,7 +51,7 @@ _UID: Final = np.dtype((np.void, len(_NO_UID)))
 
 
 class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
-    """A column with few different values: `packed` has for each record the index of its value in `values`."""
+    """A dictionary-encoded column: the distinct values, and for each row the index of its value."""
 
     values: list[T]
     packed: bytes
@@ -71,7 +71,7 @@ class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
         return np.fromiter(map(predicate, self.values), dtype=np.bool_)[self.value_indexes]
 
     def read(self, shared: Mapping[T, Any] | None = None) -> list[T]:
-        """The value of each record. Equal ones are one object, which `shared` can give.
+        """Decode the column. Equal values become one object, taken from `shared` if it has the value.
 
         Raises ValueError if an index is out of range.
         """
@@ -87,7 +87,7 @@ class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
 
 
 class IntegerColumn(msgspec.Struct, array_like=True, gc=False):
-    """A column of 64-bit integers, of which few are equal."""
+    """A column of mostly distinct integers, packed as 64 bits each."""
 
     packed: bytes
 
@@ -100,9 +100,10 @@ class IntegerColumn(msgspec.Struct, array_like=True, gc=False):
         return numbers
 
     def read_sharing_with(self, other: "IntegerColumn", read: list[int]) -> list[int]:
-        """Decode the column, reusing the int objects in `read` where `other` has the same number.
+        """Decode the column, reusing another decoded column's int objects where they are equal.
 
-        Most Pods have not changed since they were created, so that three of their positions are one number.
+        That saves memory: for an unchanged Pod, `arrival`, `manifest` and `revision` are the same log
+        position.
         """
         if self.packed == other.packed:
             return read
@@ -111,7 +112,7 @@ class IntegerColumn(msgspec.Struct, array_like=True, gc=False):
 
 
 class UidColumn(msgspec.Struct, array_like=True, gc=False):
-    """A column of uids: 16 bytes each. One that is no UUID is in `texts`, by row, with zeros in `packed`."""
+    """A column of uids, packed as 16 bytes each. Uids that are not UUIDs are stored apart, as text."""
 
     packed: bytes
     texts: dict[int, str]
@@ -132,9 +133,10 @@ class UidColumn(msgspec.Struct, array_like=True, gc=False):
 
 
 class SpecColumns(msgspec.Struct, array_like=True, gc=False):
-    """The distinct Pod specs of a snapshot, with labels apart: Pods of an Indexed Job differ in one.
+    """The distinct Pod specs of a snapshot, with the labels stored separately.
 
-    `labels` has those of all specs in a row, and `label_counts` says how many each spec has.
+    Pods of an Indexed Job differ in only one label. `labels` concatenates the labels of all specs, and
+    `label_counts` says how many belong to each.
     """
 
     unlabeled: DictionaryColumn[SchedulingSpec]
@@ -151,7 +153,7 @@ class SpecColumns(msgspec.Struct, array_like=True, gc=False):
         )
 
     def read(self, shared: Callable[[SchedulingSpec], SchedulingSpec]) -> list[SchedulingSpec]:
-        """The specs, with the parts that `shared` gives. Raises ValueError if the columns do not fit."""
+        """Decode the Pod specs, interned by `shared`. Raise ValueError if the columns are inconsistent."""
         labels, counts = self.labels.read(), self.label_counts.read()
         if sum(counts) != len(labels):
             raise ValueError("the specs have more or fewer labels than their column")
@@ -204,7 +206,7 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
         )
 
     def read(self, keys: Mapping[str | None, str]) -> list[Pod]:
-        """The Pods. Names of groups and nodes are the objects in `keys`, where they are there."""
+        """Decode the Pods, reusing the strings in `keys` for group and node names to save memory."""
         arrivals = self.arrivals.read()
         return _build_records(
             Pod,
@@ -314,8 +316,10 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
 
 
 def group_rows_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tuple[int, list[T]]]:
-    """Group `rows` by their value in `column`: for each value its first row, and the elements of `of` at all
-    of its rows, in order."""
+    """Group rows by their value in a column, and yield each group's first row and its items.
+
+    The items are the elements of the sequence `of` at the group's rows, in row order.
+    """
     by_value = rows[np.argsort(column[rows], kind="stable")]
     begins = np.flatnonzero(np.diff(column[by_value], prepend=-1))
     in_order = [of[row] for row in by_value.tolist()]
@@ -325,7 +329,7 @@ def group_rows_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator
 
 
 def count_combinations(rows: Rows, *columns: NDArray[Any]) -> Iterator[tuple[int, int]]:
-    """For each combination of values in `columns` that `rows` have: its first row, and the number of rows."""
+    """Return (first row, row count) for each distinct combination of column values in these rows."""
     combined = np.zeros(len(rows), dtype=np.int64)
     for column in columns:  # digits of one number: each column has as many values as its largest index says
         combined = combined * (int(column.max(initial=0)) + 1) + column[rows]

@@ -41,7 +41,7 @@ _KAI_PRIORITIES: Final = {"Deployment": "inference", "Notebook": "build"}
 
 
 class PodGroupWithPods(NamedTuple):
-    """A new PodGroup in `objects`, and the `pods` that name it. `doubt` is a clause on what is unknown."""
+    """A predicted PodGroup and the Pods annotated to join it. `doubt` describes any uncertainty."""
 
     objects: Sequence[Manifest]
     pods: Sequence[Manifest]
@@ -51,9 +51,10 @@ class PodGroupWithPods(NamedTuple):
 def make_pod_group(
     job: Mapping[str, Any], pods: Sequence[Manifest], needed: int, classes: Container[str]
 ) -> PodGroupWithPods:
-    """Make the PodGroup for `pods`. `job` is as written, with a uid; a single Pod is its own job.
+    """Build the PodGroup that Volcano or KAI would create for a job's Pods, and annotate the Pods.
 
-    `classes` are the names of the PriorityClasses. Raises ValueError, with field and rule.
+    `job` is the submitted manifest with a uid, or a single Pod. `classes` are the PriorityClass names. Raises
+    ValueError that names the invalid field and the rule it breaks.
     """
     schedulers = {pod["spec"].get("schedulerName") for pod in pods}
     annotated = {name for pod in pods for name in pod["metadata"].get("annotations") or ()}
@@ -79,7 +80,7 @@ def _is_non_volcano_custom_kind(kind: str) -> bool:
 
 
 def with_inqueue_phase(group: Manifest) -> Manifest:
-    """Return `group` after Volcano has let it into its Queue. KAI has no such step."""
+    """Return a Volcano PodGroup with its phase set to Inqueue; return a KAI PodGroup unchanged."""
     return (
         {**group, "status": {"phase": "Inqueue"}}
         if qualified_kind(group) == VOLCANO_POD_GROUP.name
@@ -88,7 +89,7 @@ def with_inqueue_phase(group: Manifest) -> Manifest:
 
 
 def queue_names_of_job(state: State, job: JobView) -> Iterator[str]:
-    """Yield the Queues of Volcano and KAI that were read, and that the Pods of `job` go through."""
+    """Yield the names of the Volcano or KAI Queues that a job uses, if these Queues were read."""
     schedulers = {pod.spec.scheduler for pod in job.pods}
     for system, of_groups, of_queues in (
         (Volcano, VOLCANO_POD_GROUP, VOLCANO_QUEUE),

@@ -40,8 +40,8 @@ def has_default_queue(state: State, namespace: str) -> bool:
     return namespace not in _UNMANAGED_NAMESPACES and f"{namespace}/{DEFAULT_QUEUE}" in queues
 
 
-def is_managed_kind(manifest: Mapping[str, Any]) -> bool:
-    """Whether Kueue manages its kind by default. Its Configuration can add kinds, and is not read."""
+def is_kueue_managed_kind(manifest: Mapping[str, Any]) -> bool:
+    """Whether Kueue manages this kind by default. Kinds added in Kueue's Configuration are not seen."""
     kind = qualified_kind(manifest)
     return kind == "Pod" or READER_OF[kind].is_managed_by_kueue
 
@@ -54,19 +54,19 @@ def with_queue_labels(
     *,
     has_passed: bool = False,
 ) -> Manifest | None:
-    """Return a `new` job or Pod with the queue and priority class that Kueue gives it; None for no change.
+    """Return a new job or Pod with the queue and priority labels Kueue would add; None if unchanged.
 
-    If only the templates of the job as `written` name a queue, Kueue admits the Jobs or Pods that are made of
-    them. These need the same quota as the whole job, so the job gets their labels here. Only these are
-    added to a job that `has_passed` the real webhooks.
+    If only the templates in the user's manifest (`written`) name a queue, the job inherits their labels,
+    since its parts need the same quota as the whole job. If the job went through the real webhooks already
+    (`has_passed`), only template labels are added.
     """
     metadata, labels = new["metadata"], {} if _is_cron_like_job(new) else _queue_labels(new)
     if metadata.get("ownerReferences") or (has_passed and QUEUE_LABEL in labels):
         return None
     has_default = has_default_queue(state, metadata["namespace"]) and not (
-        has_passed and is_managed_kind(new)
+        has_passed and is_kueue_managed_kind(new)
     )
-    if QUEUE_LABEL not in labels and has_default and is_managed_kind(new):
+    if QUEUE_LABEL not in labels and has_default and is_kueue_managed_kind(new):
         labels[QUEUE_LABEL] = DEFAULT_QUEUE
     elif (reader := readers.get(qualified_kind(new))) and QUEUE_LABEL not in labels:
         paths = () if reader.parse_job(written).suspended else pod_template_paths(written, readers)
@@ -82,16 +82,19 @@ def with_queue_labels(
 
 
 def queue_labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any] | None:
-    """Return the merge patch that sets `labels` where Kueue reads them; None for Pod templates."""
+    """Return a merge patch that sets Kueue labels on a job, or on a CronJob's job template.
+
+    Return None if the labels would have to go into the job's Pod templates.
+    """
     patch = {"metadata": {"labels": labels}}
     if _is_cron_like_job(job):
         return {"spec": {"jobTemplate": patch}}
     is_in_templates = any(each.key == QUEUE_LABEL for each in named_queues({"spec": job.get("spec")}))
-    return None if is_in_templates and not is_managed_kind(job) else patch
+    return None if is_in_templates and not is_kueue_managed_kind(job) else patch
 
 
 def is_ignored_by_kueue(new: Mapping[str, Any]) -> bool:
-    """Return whether a job or Pod names a queue, but has passed the real webhooks without a stop by Kueue."""
+    """Whether a job or Pod names a queue, but Kueue's webhooks neither suspended nor gated it."""
     values = [(field, value) for *_, field, value in walk_leaf_values(new, ())]
     fields = {field for field, _ in values}
     is_stopped = ("suspend", True) in values or ("name", _GATE) in values or _SUSPENDING_PARENT in fields
@@ -100,7 +103,7 @@ def is_ignored_by_kueue(new: Mapping[str, Any]) -> bool:
 
 
 def describe_assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a sentence for each label of Kueue that a job has, and that its user has not `written` there."""
+    """Yield a sentence for each Kueue label (queue, priority) that ganger assumed and the user omitted."""
     given = {value for *_, key, value in walk_leaf_values(written) if key == PRIORITY_LABEL}
     if (queue := queue_name_of(labelled)) and queue != queue_name_of(written):
         if queue in (each.name for each in named_queues(written)):
@@ -129,7 +132,10 @@ def _is_cron_like_job(job: Mapping[str, Any]) -> bool:
 
 
 def _outermost_queue_labels(job: Mapping[str, Any], path: FieldPath, *, has_default: bool) -> dict[str, str]:
-    """Return the labels of the outermost part on `path` that has a queue. Kueue ignores those below it."""
+    """Return the Kueue labels of the outermost template on a field path that names a queue.
+
+    Kueue ignores the labels of the templates nested inside it.
+    """
     whole: Any = job
     for part in accumulate(path, getitem, initial=whole):
         if part is not job and QUEUE_LABEL in (labels := _queue_labels(part)):
@@ -140,7 +146,7 @@ def _outermost_queue_labels(job: Mapping[str, Any], path: FieldPath, *, has_defa
 
 
 def _queue_labels(part: Any) -> dict[str, str]:
-    """Return the labels for Kueue. A part of a custom resource can have any type."""
+    """Return the Kueue queue and priority labels of an object or template; empty for a malformed one."""
     for field in ("metadata", "labels"):
         part = part.get(field) if isinstance(part, Mapping) else None
     keys = (QUEUE_LABEL, PRIORITY_LABEL) if isinstance(part, Mapping) else ()
@@ -148,14 +154,14 @@ def _queue_labels(part: Any) -> dict[str, str]:
 
 
 def with_admission_gate(pod: Mapping[str, Any]) -> Manifest:
-    """Return a Pod that names a queue as the webhook leaves it. It gets the gate only once."""
+    """Return the Pod with Kueue's admission gate (added once) and managed label, as its webhook does."""
     gates = list(pod["spec"].get("schedulingGates") or ())
     gates += [] if {"name": _GATE} in gates else [{"name": _GATE}]
     return _with_labels({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, {MANAGED: "true"})
 
 
 def pod_group_name_of(pod: Mapping[str, Any]) -> str:
-    """Return the name of the Pod's group of Pods; empty if it has a Workload of its own."""
+    """Return the Pod's Kueue pod group name, from its annotation or label; empty if it has none."""
     metadata = ManifestSection(pod).at("metadata")
     return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
 
@@ -163,7 +169,7 @@ def pod_group_name_of(pod: Mapping[str, Any]) -> str:
 def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int) -> Manifest:
     """Build the Workload of a Pod, or of one group of Pods.
 
-    Raises ValueError, with a clause, if it is not known.
+    Raises ValueError with the reason if the Workload cannot be predicted.
     """
     first, first_metadata = pods[0], pods[0]["metadata"]
     size = ManifestSection(first).at("metadata", "annotations").text(GROUP_SIZE)

@@ -17,7 +17,7 @@ _IGNORED_FIELDS: Final = frozenset(
 
 
 class NamedQueue(NamedTuple):
-    """A queue that a manifest names: as the value of `key` (label, annotation or field) at `path`."""
+    """A queue name found in a manifest, with the label, annotation or field that has it, and its path."""
 
     name: str
     key: str
@@ -25,10 +25,10 @@ class NamedQueue(NamedTuple):
 
 
 def named_queues(manifest: Mapping[str, Any]) -> Iterator[NamedQueue]:
-    """Yield the queues that `manifest` names.
+    """Yield the scheduler queues that a manifest names in any label, annotation or field.
 
-    Many services have a plain label `queue` of their own. It counts only with another scheduler, or if it
-    has the form of YuniKorn, whose webhook sets the scheduler.
+    Applications often use an unprefixed `queue` label for other purposes. So it counts only with a
+    non-default scheduler, or if its value starts with `root.`, as YuniKorn's queue names do.
     """
     texts = [
         each for each in walk_leaf_values(manifest, _IGNORED_FIELDS) if isinstance(each[3], str) and each[3]

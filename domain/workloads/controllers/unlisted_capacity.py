@@ -36,9 +36,10 @@ _HAMI_RESOURCES: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.co
 
 
 class AutoscalerOutlook(NamedTuple):
-    """A clause on the autoscaler that `may_come` to help, or on the `limit` that prevents it.
+    """A prediction of whether an autoscaler will add nodes for pending Pods, as text.
 
-    `way_out` is the instruction that lifts the limit.
+    `may_come` says which autoscaler may add nodes. `limit` says what prevents it, and `way_out` how to lift
+    that limit.
     """
 
     may_come: str = ""
@@ -47,9 +48,10 @@ class AutoscalerOutlook(NamedTuple):
 
 
 class _NodePool(NamedTuple):
-    """A NodePool of Karpenter. `left` is what its limits allow beyond its nodes.
+    """A Karpenter NodePool.
 
-    `sizes` are those of its instance types, if known.
+    `left` is its `spec.limits` minus what its nodes use. `sizes` has the allocatable resources of each of its
+    instance types, if known.
     """
 
     name: str
@@ -63,7 +65,7 @@ class _NodePool(NamedTuple):
 def predict_autoscaler_help(
     state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool
 ) -> AutoscalerOutlook:
-    """Return what autoscalers may do for Pods, of which so many of each shape must get a new node."""
+    """Predict whether Cluster Autoscaler or Karpenter may add nodes for these counts of Pods by shape."""
     if not all(_may_select_new_node(shape, None) for shape in lacking):
         return AutoscalerOutlook()
     # Without its pools, new nodes are like the old ones.
@@ -96,9 +98,9 @@ def predict_autoscaler_help(
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
-    """Return those `asked` resources that no node lists, and that an extender seems to hand out.
+    """Return the requested resources that no node lists, but a scheduler extender seems to provide.
 
-    Any scheduler counts, since a webhook can send a new Pod to it.
+    Pods of any scheduler count as evidence, since a webhook can redirect a new Pod to that scheduler.
     """
     used = {name for _, name in scheduler_resource_pairs(state)}
     if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
@@ -110,7 +112,7 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
 
 
 def unlimited_resource_edits(state: State, resources: Iterable[str]) -> list[ChangeObject]:
-    """Return the edits after which no node lacks `resources`."""
+    """Return edits that give every node a practically unlimited amount of these resources."""
     plenty = dict.fromkeys(resources, str(_ANY_NUMBER))
 
     def add_unlimited_allocatable(node: Manifest) -> None:
@@ -126,14 +128,17 @@ def allocatable_resource_names(state: State) -> frozenset[str]:
 
 @once_per_state
 def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
-    """The resources of the Pods on nodes, each with their scheduler."""
+    """Return a (scheduler name, resource name) pair for each resource that Pods on nodes request."""
     specs = {pod.spec for pod in state.pods.values() if pod.node in state.node_records and not pod.terminal}
     return frozenset((spec.scheduler, name) for spec in specs for name, _ in spec.shape.requests)
 
 
 @once_per_state
 def _program_name_hints(state: State) -> frozenset[str]:
-    """Return the words that can name a program: in labels and taints of nodes, in Pods, and in Events."""
+    """Collect strings that may reveal installed add-ons, such as an autoscaler or a GPU extender.
+
+    They are node label and taint keys, Pod and scheduler names, and the sources of Events.
+    """
     nodes = map(state.nodes.facts, state.nodes.names())
     running = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
     return frozenset().union(
@@ -144,7 +149,7 @@ def _program_name_hints(state: State) -> frozenset[str]:
 
 
 def _read_node_pools(state: State) -> Iterator[_NodePool]:
-    """Yield the NodePools that grow for Pods. One with `replicas` does not."""
+    """Yield the Karpenter NodePools that scale on demand, skipping those with fixed `replicas`."""
     nodes = [state.nodes.facts(name) for name in state.nodes.names()]
     for manifest in manifests_of_kind(state, NODE_POOL):
         name, spec = manifest["metadata"]["name"], ManifestSection(manifest).at("spec")
@@ -190,7 +195,10 @@ def _pool_suits_pod(pool: _NodePool, shape: PodShape) -> bool:
 
 
 def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None) -> bool:
-    """Return whether a Pod may select a new node of a pool, or with None, of some pool that was not read."""
+    """Whether a Pod's node selector and affinity could match a new node of a NodePool.
+
+    Pass None for the pool's requirements if they are unknown.
+    """
 
     def may_meet_requirement(required: Requirement) -> bool:
         if required.key == _HOSTNAME:
@@ -212,7 +220,10 @@ def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | Non
 
 
 def _pool_pod_capacity(pool: _NodePool, shape: PodShape) -> int:
-    """Return how many Pods the new nodes of `pool` can take. Of unknown nodes, the best fit a Pod exactly."""
+    """Return how many Pods of this shape fit on the nodes that a NodePool may still add.
+
+    If its instance types are unknown, each node is assumed to fit one Pod exactly.
+    """
     if any(pool.left.get(name, 1) <= 0 for name in (CPU, MEMORY, "nodes")):
         return 0
     places = 0
@@ -223,7 +234,10 @@ def _pool_pod_capacity(pool: _NodePool, shape: PodShape) -> int:
 
 
 def _raise_pool_limits_advice(pool: _NodePool, shape: PodShape, number: int) -> str:
-    """Return the instruction that lets `pool` add nodes for `number` Pods, of the size that takes most."""
+    """Return advice on how far to raise a NodePool's limits so that it can add nodes for the Pods.
+
+    It assumes the instance type that fits the most Pods.
+    """
     exact = {name: int(amount) for name, amount in shape.requests}
     size = max(pool.sizes or [exact], key=lambda each: _pods_per_node(each, shape))
     nodes = -(-number // _pods_per_node(size, shape))

@@ -30,12 +30,15 @@ _MAX_JOBS: Final = 200
 
 
 def added_tolerations(state: State, spec: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return the tolerations that a Pod with `spec` would get, and that it needs for some node's taint."""
+    """Return the tolerations that ExtendedResourceToleration would add to a Pod, if a taint needs them."""
     return [_toleration_for(resource) for resource in _auto_tolerated_resources(state, spec)]
 
 
 def describe_added_tolerations(state: State, spec: Mapping[str, Any]) -> tuple[str, ...]:
-    """Return a sentence for each of `added_tolerations`. It names no Pod, so any tenant may read it."""
+    """Return a sentence for each toleration that the API server is assumed to add to a Pod.
+
+    The sentences name no other Pod, so any tenant may read them.
+    """
     return tuple(
         f"It is assumed that the cluster adds the toleration for {resource}:{_EFFECT} to Pods that request "
         f"{resource}, since another Pod has it although its template does not."
@@ -78,7 +81,7 @@ def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
 
 @once_per_state
 def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
-    """The taints of nodes that the plugin's tolerations can cover, by key."""
+    """Return the NoSchedule taints of all nodes, grouped by taint key."""
     found = defaultdict(set)
     for node in state.nodes.names():
         for taint in state.nodes.facts(node).taints:
@@ -88,7 +91,7 @@ def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
 
 
 def _cluster_adds_toleration(state: State, resource: str) -> bool:
-    """Whether existing Pods show that the plugin adds the toleration for `resource`."""
+    """Whether existing Pods show that ExtendedResourceToleration is active for this resource."""
     added = parse_toleration(_toleration_for(resource))
     having, last_without = [], -1
     for pod in list(state.pods.values()):
@@ -116,7 +119,10 @@ def _cluster_adds_toleration(state: State, resource: str) -> bool:
 def _guess_job_by_name(
     state: State, readers: Sequence[JobReader], pod: Pod
 ) -> tuple[JobReader, ReadObject] | None:
-    """Return the job whose name begins that of `pod`, if it is certain. A State lacks the owners of Pods."""
+    """Find a Pod's job by name prefix, and return it with its reader; None if absent or ambiguous.
+
+    The name is used because the State does not store the ownerReferences of Pods.
+    """
     labels, key = dict(pod.labels), pod.key
     if _MANAGED_BY_KUEUE in labels:
         return None
@@ -130,7 +136,7 @@ def _guess_job_by_name(
 
 
 def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
-    """Whether `pod` was made from the present templates of `job`, and cannot have `added` from them."""
+    """Whether the Pod was made from its job's current templates, and none could supply the toleration."""
     manifest = job.manifest
     metadata = ManifestSection(manifest).at("metadata")
     try:

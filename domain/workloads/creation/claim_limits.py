@@ -35,7 +35,7 @@ _SIZE_FIELD: Final = "spec.resources.requests.storage"
 
 
 class NewClaims(NamedTuple):
-    """A `number` of claims that are made for the `volume` of Pods."""
+    """The PersistentVolumeClaims to create for one Pod volume: how many, and what each requests."""
 
     volume: str
     number: int
@@ -45,7 +45,7 @@ class NewClaims(NamedTuple):
 def claims_for_missing_pods(
     state: State, job: JobView, pods: MissingPods, default_class: str
 ) -> Iterator[NewClaims]:
-    """Yield the claims that missing Pods need. A StatefulSet takes those that earlier Pods have left."""
+    """Yield the PVCs to create for a job's missing Pods, less those that a StatefulSet can reuse."""
     for volume in pods.spec.get("volumes") or ():
         if (spec := ((volume.get("ephemeral") or {}).get("volumeClaimTemplate") or {}).get("spec")) is None:
             continue
@@ -58,7 +58,7 @@ def claims_for_missing_pods(
 
 
 def quota_needed_by_claims(claims: Iterable[NewClaims], spare: int) -> Counter[str]:
-    """Return the least that `claims` take of a quota, if a job can start without `spare` of its Pods."""
+    """Return the minimum quota that a job's new PVCs need, not counting those of its optional Pods."""
     needed = Counter[str]()
     for _, number, request in claims:
         needed.update({name: max(number - spare, 0) * each for name, each in _claim_usage(request).items()})
@@ -66,21 +66,24 @@ def quota_needed_by_claims(claims: Iterable[NewClaims], spare: int) -> Counter[s
 
 
 def _claim_usage(request: VolumeRequest) -> Counter[str]:
-    """Return what one claim takes, under the names that quotas have for it."""
+    """Return the quota usage of one PersistentVolumeClaim, by ResourceQuota resource name."""
     usage = {f"requests.{_STORAGE}": request.size, _CLAIMS: 1}
     of_class = {f"{request.storage_class}{STORAGE_CLASS_INFIX}{name}": usage[name] for name in usage}
     return Counter({**usage, **of_class, f"count/{_CLAIMS}": 1})
 
 
 def is_quota_on_claims(quota: Json) -> bool:
-    """Return whether `quota` limits all claims of its namespace or of a class. Scopes select Pods."""
+    """Whether a ResourceQuota limits PVC count or storage. A scoped quota applies only to Pods."""
     spec = quota.get("spec") or {}
     is_about_claims = any(name.endswith((f"requests.{_STORAGE}", _CLAIMS)) for name in spec.get("hard") or ())
     return is_about_claims and not (spec.get("scopes") or spec.get("scopeSelector"))
 
 
 def quota_used_by_claims(before: State, now: State, quota: Json) -> Counter[str]:
-    """Return what claims take of `quota` `now`. Its status also counts claims that were not read `before`."""
+    """Return how much of a ResourceQuota the PersistentVolumeClaims use after a simulated change.
+
+    Usage in the quota's status that the claims read before the change do not explain is included.
+    """
     prefix = f"{quota['metadata']['namespace']}/"
     seen, present = Counter[str](), Counter[str]()
     for total, state in ((seen, before), (present, now)):
@@ -100,7 +103,10 @@ def violated_limit_range_bounds(size: int, limit_range: Json) -> Iterator[Broken
 
 
 def refused_claims(before: State, now: State, keys: Sequence[str]) -> Iterator[tuple[str, Faults]]:
-    """Yield the claims with `keys` that an API server refuses, if they are created or grow in order."""
+    """Yield each new or enlarged PVC that a LimitRange or ResourceQuota would reject, with the errors.
+
+    The claims are assumed to be submitted in the order of `keys`.
+    """
     growth = {key: _usage_of_claim_key(now, key) - _usage_of_claim_key(before, key) for key in keys}
     for at, key in enumerate(keys):
         namespace, size = key.partition("/")[0], now.volumes.claims[key].request.size

@@ -23,7 +23,7 @@ from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QU
 
 
 class MissingPods(NamedTuple):
-    """The missing Pods of a role. `asked` is the spec of their template, and `spec` has its defaults."""
+    """The uncreated Pods of one role of a job, with their spec before and after admission defaults."""
 
     role: PodRole
     asked: Mapping[str, Any]
@@ -31,11 +31,11 @@ class MissingPods(NamedTuple):
 
 
 class PendingCreation(NamedTuple):
-    """The Pods that a job has yet to create, and the refusals that its controllers got.
+    """The Pods that a job has yet to create, and the API errors that its controllers got for them.
 
-    `pods` are those whose template is known. `unreadable` are the other roles, each with the reason.
-    `refusals` has the newest of each controller, unless a Pod of the job was created after it, and those that
-    the status of a part has now.
+    `pods` has the roles with a usable Pod template, `unreadable` the other roles, each with the reason.
+    `refusals` has each controller's latest error Event, unless a Pod of the job was created after it, and the
+    errors in the current status of the job's objects.
     """
 
     pods: tuple[MissingPods, ...] = ()
@@ -44,7 +44,7 @@ class PendingCreation(NamedTuple):
 
 
 def pending_creation_of(state: State, job: JobView) -> PendingCreation:
-    """Return the missing Pods of `job` and the refusals; empty if it has ended, or has enough Pods."""
+    """Return a job's uncreated Pods and Pod creation errors; empty if it has ended or has enough Pods."""
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and (facts.succeeded or facts.failed):
         return PendingCreation()
@@ -113,7 +113,10 @@ def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:
 
 
 def _is_duplicate_creation(job: JobView, message: str) -> bool:
-    """Whether each line of `message` is about a part of `job` that a stale controller created twice."""
+    """Whether a message only says that child objects of the job "already exist", which is harmless.
+
+    A controller with a stale cache tries to create them twice.
+    """
     if not message.endswith("already exists"):
         return False
     own = {(plural(part.ref.kind).lower(), part.ref.name) for part in job.parts[1:]}

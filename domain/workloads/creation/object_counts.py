@@ -22,9 +22,10 @@ from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 
 class ExceededCountQuota(NamedTuple):
-    """An object count quota that a job would exceed: `quota` allows `hard` of `name`.
+    """An object count quota, such as `count/jobs.batch`, that a job would exceed.
 
-    Earlier jobs want `refused` more than are `used`.
+    `quota` names the ResourceQuota, and `name` the counted resource. `refused` counts the objects of earlier
+    jobs that did not fit the quota either.
     """
 
     quota: str
@@ -38,9 +39,10 @@ class ExceededCountQuota(NamedTuple):
 def exceeded_object_quotas(
     before: State, now: State, job: JobView, quotas: Mapping[str, Json]
 ) -> Iterator[ExceededCountQuota]:
-    """Yield the `quotas`, which are by name, that the objects of `job` would exceed.
+    """Yield the object count quotas (`count/…`) that creating a job and its children would exceed.
 
-    `before` is the cluster of which their status speaks.
+    `quotas` maps names to ResourceQuotas. Their status describes `before`, the State before the simulated
+    change.
     """
     top = job.parts[0] if job.parts and quotas else None
     if top is None or top.facts is None or top.declared is None:
@@ -68,7 +70,7 @@ def exceeded_object_quotas(
 
 
 def _count_added_objects(before: State, now: State, kind: str, namespace: str, arrival: int) -> int:
-    """Count the objects of `kind` that the new jobs which came before `arrival` are, or make."""
+    """Count the objects of a kind added by earlier simulated jobs: those jobs and their children."""
     count = 0
     for name, reader in readers_in(now).items() if arrival else ():
         objects: Mapping[str, ReadObject] = now.read_objects.get(name, {})

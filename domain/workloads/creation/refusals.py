@@ -43,7 +43,7 @@ _POD_REFUSED: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is
 
 
 class CreationRefusal(NamedTuple):
-    """An API server's refusal of a Pod: the report, its cause `code`, and the `words` parsed from it."""
+    """The API server's rejection of a Pod: a cause code, the original message, and its parsed details."""
 
     code: str
     said: Quoted
@@ -51,7 +51,7 @@ class CreationRefusal(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The name of the object that refuses or is missing; empty if the message has none."""
+        """The name of the quota, webhook or other object that the error cites; empty if none."""
         return self.words.get("name", "")
 
     def quota_quantities(self, word: str) -> dict[str, str]:

@@ -23,11 +23,11 @@ from ganger.domain.workloads.trimming.verdicts import ReportedVerdict, kube_sche
 
 
 class SubGroup(NamedTuple):
-    """A part of a gang with a minimum of its own: of Pods, or of the parts that name it as their `parent`.
+    """A part of a gang with its own minimum, counted in Pods or in child subgroups.
 
-    Without `minimum` all parts below it are needed. `name` is how Pods name it; `parent` is None right below
-    the gang. All its Pods have to be in one domain of `topology_key`, a label of nodes.
-    They only try to be in one domain of its `preference`.
+    A `minimum` of None requires all children. Pods refer to the subgroup by `name`. `parent` is None at the
+    top level. `topology_key` is the node label of the one domain that its Pods must share; `preference` is
+    the same as a soft constraint.
     """
 
     name: str
@@ -38,7 +38,7 @@ class SubGroup(NamedTuple):
 
 
 class PodSet(NamedTuple):
-    """A `number` of Pods that a gang is to have, with their common spec and labels."""
+    """A set of identical Pods that a gang will have: their count, spec and labels."""
 
     number: int
     spec: TrimmedPodSpec
@@ -52,9 +52,9 @@ class ForeignGang(NamedTuple):
     `owners` are uids of objects whose Pods belong to it though they do not name it. `priority_class` is that
     of its object, where it has one; its Pods have a priority in any case. `pod_sets` are known for gangs
     that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
-    together. `not_judged` are the fields that it sets, that limit where its Pods go, and that are not read.
-    `unplaceable` is a field that requires a topology, but names no node label. A gang `is_inferred` if its
-    object is for quota, and no user has asked for a gang. `task_minimums` has the Pods of each task that
+    together. `not_judged` lists its placement constraints that ganger does not evaluate.
+    `unplaceable` is a field that requires a topology, but names no node label. `is_inferred` is true if the
+    object exists only for quota, and no user asked for a gang. `task_minimums` has the Pods of each task that
     belong to the minimum.
     """
 
@@ -74,7 +74,7 @@ class ForeignGang(NamedTuple):
 
 
 def gang_size_annotation(pod: TrimmedPod, annotation: str) -> int | None:
-    """The number of Pods in an annotation of `pod`; None if it has none, or one that no gang can have."""
+    """Parse a gang's Pod count from a Pod annotation; None if it is missing or not a valid count."""
     text = (pod.metadata.annotations or {}).get(annotation, "")
     return int(text) if re.fullmatch("[0-9]{1,9}", text) else None
 
@@ -125,13 +125,13 @@ class GangSystemAdapter(ABC):
     """The kind whose objects can give other names to the labels of nodes."""
 
     def owns_gate(self, name: str) -> bool:
-        """Whether its controllers set and remove the scheduling gate `name`."""
+        """Whether this system's controllers set and remove the scheduling gate with this name."""
         return bool(self.gate) and name.startswith(self.gate)
 
     def reactivation_advice(self, name: str, reason: str) -> str:
-        """Return what users must do if the system does not try the gang `name` again; empty if it does.
+        """Return how a user can reactivate a gang that its system will not retry; empty if it retries.
 
-        `reason` is that of the verdict that the gang is not admitted.
+        `reason` is the system's reason for not admitting the gang.
         """
         return ""
 
@@ -144,7 +144,7 @@ class GangSystemAdapter(ABC):
         """Return the name of the gang that `pod` names, in its own namespace; None if it names none."""
 
     def owner_uids_of(self, pod: TrimmedPod) -> Iterable[str]:
-        """Return the uids of the objects that may own `pod` and be owners of a gang."""
+        """Return the uids of the Pod's possible owners, used to match it to a gang with the same owner."""
         return ()
 
     def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
@@ -152,5 +152,5 @@ class GangSystemAdapter(ABC):
         return None
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
-        """Return what a Kubernetes Event of its scheduler adds to the conditions of the Event's object."""
+        """Parse the scheduler's verdict on a Pod or gang from a Kubernetes Event; None if it has none."""
         return kube_scheduler_event_verdict(event)

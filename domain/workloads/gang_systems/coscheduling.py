@@ -18,9 +18,10 @@ class _CoschedulingPodGroup(Trimmed):
 
 
 class Coscheduling(GangSystemAdapter):
-    """A PodGroup with `minMember`. Its Pods name it in a label; its scheduler speaks through them alone.
+    """The adapter for Coscheduling's PodGroups, which have `minMember` and which Pods join by a label.
 
-    Once one Pod of a gang fits nowhere, the others are refused with a text that does not say why.
+    Its scheduler reports only on the Pods. Once one Pod of a gang fits nowhere, it rejects the others with a
+    message that gives no cause.
     """
 
     system = "coscheduling"

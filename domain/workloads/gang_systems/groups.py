@@ -41,7 +41,10 @@ def to_native_groups(
     key_for: Callable[[str], str],
     original: str | None,
 ) -> list[TranslatedGroup]:
-    """Translate `gang` into groups, parents first. `key_for` gives the key in the log for a name."""
+    """Translate another system's gang into native PodGroups and CompositePodGroups, parents first.
+
+    `key_for` maps a group's name to its key in the log.
+    """
     root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key, gang.preference)
     parts = [SubGroup(each.name, each.parent or root.name, *each[2:]) for each in gang.subgroups]
     groups = []
@@ -82,7 +85,7 @@ def to_native_groups(
 
 
 def _group_spec(part: SubGroup, below: int) -> dict[str, Any]:
-    """Build the spec of the group for `part`; `below` is the number of parts right below it."""
+    """Build the native group spec for a gang or subgroup. `below` is its number of direct children."""
     minimum = {"minGroupCount": part.minimum or below} if below else {"minCount": max(part.minimum or 1, 1)}
     spec: dict[str, Any] = {"schedulingPolicy": {"gang": minimum}}
     if part.parent and part.minimum == 0 and not below:

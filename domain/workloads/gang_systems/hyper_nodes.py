@@ -31,9 +31,9 @@ class _HyperSpec(Trimmed):
 
 
 def hyper_node_by_node(state: State, topology: Mapping[str, Any]) -> dict[str, str] | None:
-    """For each node, the largest HyperNode that the `networkTopology` of a gang allows.
+    """Map each node to its largest HyperNode within the tier limit of a gang's `networkTopology`.
 
-    None if that is not known: a HyperNode is wrong or has no node, or there is none of that tier.
+    Return None if a HyperNode is invalid or has no node, or if no HyperNode has the limit's tier.
     """
     try:
         specs = {

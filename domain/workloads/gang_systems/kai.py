@@ -73,9 +73,9 @@ class _KaiPodGroup(Trimmed):
 
 
 class Kai(GangSystemAdapter):
-    """A PodGroup of KAI with `minMember`, or with `subGroups`, which can be a tree.
+    """Reads KAI's PodGroups, which have a `minMember` or a tree of `subGroups`.
 
-    Pods name the PodGroup in an annotation and their subgroup, which has no others below it, in a label.
+    A Pod names its PodGroup in an annotation, and its leaf subgroup in a label.
     """
 
     system = "KAI"
@@ -105,7 +105,7 @@ class Kai(GangSystemAdapter):
         return _subgroup_name(group, subgroup) if group and subgroup else group
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
-        """Return that a gang is below its minimum, which no condition reports, or how often it was tried."""
+        """Parse an Event of KAI: the gang is below its minimum, or was tried so many times."""
         match event.subject_ref.kind, event.reason:
             case "PodGroup", "NotReady":
                 return refusal_from_event(event, EVENT, KAI_SCHEDULER)
@@ -116,7 +116,7 @@ class Kai(GangSystemAdapter):
 
 
 def _subgroup_name(group: str, subgroup: str) -> str:
-    """The name of a subgroup among all groups of its namespace."""
+    """Return `GROUP.SUBGROUP`, the name that identifies a subgroup within its namespace."""
     return sanitize_name(f"{group}.{subgroup}")
 
 
@@ -131,9 +131,9 @@ def _parse_subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:
 
 
 def _verdicts_from_status(status: _KaiStatus) -> Iterator[ReportedVerdict]:
-    """The newest condition, with its reasons, which have the figures of the queue.
+    """Yield a verdict from the newest scheduling condition, whose reasons have the queue's figures.
 
-    It goes once the gang runs.
+    KAI removes the condition once the gang runs. Without a condition, the verdict is Unknown.
     """
     conditions = status.scheduling_conditions
     newest = max(conditions, key=lambda each: each.last_transition_time or "", default=None)

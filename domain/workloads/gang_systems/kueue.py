@@ -93,10 +93,10 @@ class _KueueWorkload(Trimmed):
 
 
 class Kueue(GangSystemAdapter):
-    """A Workload of Kueue, which needs quota for all its podSets.
+    """Reads Kueue's Workloads as gangs. A Workload needs quota for all its podSets.
 
-    A Job has no Pods until its Workload is admitted. Pods without a job wait with a scheduling gate. They
-    name their group, and Kueue makes a Workload once all of them exist.
+    A Job has no Pods until its Workload is admitted. Plain Pods wait behind a scheduling gate and name their
+    Pod group. Kueue creates the Workload once all Pods of the group exist.
     """
 
     system = "Kueue"
@@ -110,7 +110,7 @@ class Kueue(GangSystemAdapter):
     no_room = re.compile(r'topology "[^"]*" (allows|doesn\'t allow) to fit')
 
     def reactivation_advice(self, name: str, reason: str) -> str:
-        """Advise to set `spec.active` of a deactivated Workload: without it, it is never admitted."""
+        """Return the advice to set `spec.active` if the Workload is deactivated, else an empty string."""
         if not reason.startswith(_DEACTIVATED):
             return ""
         return f"Kueue does not try it again: set spec.active of Workload {name} to true, once there is room"
@@ -135,9 +135,9 @@ class Kueue(GangSystemAdapter):
         )
 
     def gang_name_of(self, pod: TrimmedPod) -> str | None:
-        """The group of a Pod without a job, or the Workload of an admitted job.
+        """Return the name of a plain Pod's Kueue Pod group, or else of the Workload of the Pod's job.
 
-        Since Kueue 0.18, an annotation can name the group. It comes before the label.
+        Since Kueue 0.18, an annotation can name the group. It takes precedence over the label.
         """
         annotations = pod.metadata.annotations or {}
         group = annotations.get(GROUP_NAME) or (pod.metadata.labels or {}).get(GROUP_NAME)
@@ -160,7 +160,7 @@ class Kueue(GangSystemAdapter):
         return None if size is None else ForeignGang(size, is_inferred=True)
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
-        """Return why there is no Workload for a Pod, or how often a Workload was not admitted."""
+        """Parse an Event of Kueue: why a Pod has no Workload, or how often admission has failed."""
         match event.subject_ref.kind, event.reason:
             case "Pod", "ErrWorkloadCompose":
                 return refusal_from_event(event, EVENT, _SCHEDULER)
@@ -203,7 +203,7 @@ def _admission_verdict(workload: _KueueWorkload) -> ReportedVerdict:
 
 
 def _deactivated_verdict(evicted: TrimmedCondition | None) -> ReportedVerdict:
-    """Return the verdict for a Workload that Kueue or a user has deactivated. `evicted` may give a reason."""
+    """Return the verdict for a deactivated Workload, with the message of its Evicted condition if true."""
     if evicted is None or evicted.status != "True":
         return ReportedVerdict(ADMITTED, "False", _DEACTIVATED, "the workload is deactivated", _SCHEDULER)
     said = _not_admitted_verdict(evicted)

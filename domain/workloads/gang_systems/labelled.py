@@ -15,6 +15,6 @@ class PodLabelGangAdapter(GangSystemAdapter):
         return (pod.metadata.labels or {}).get(GANG_NAME)
 
     def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
-        """The gang with the minimum in the other label; None if that is no number."""
+        """Return a gang with the minimum size in the Pod's label; None if the label is not a number."""
         minimum = parse_gang_minimum((pod.metadata.labels or {}).get(GANG_MINIMUM, ""))
         return None if minimum is None else ForeignGang(minimum)

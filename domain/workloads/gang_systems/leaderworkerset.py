@@ -5,10 +5,10 @@ from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 
 class LeaderWorkerSet(GangSystemAdapter):
-    """A leader and its workers, known by their labels alone.
+    """Reads each group of a LeaderWorkerSet (a leader and its workers) as a gang, from Pod labels.
 
-    Nothing starts them together: that is for Volcano or another scheduler, which then has a group of its own.
-    A group is called as its leader is: `serve-0` is the first one of `serve`.
+    Only a gang scheduler such as Volcano starts the Pods together, and then they have a PodGroup too. A group
+    has the name of its leader Pod: `serve-0` is the first group of `serve`.
     """
 
     system = "LeaderWorkerSet"
@@ -16,7 +16,7 @@ class LeaderWorkerSet(GangSystemAdapter):
     minimum_is_size = True
 
     def gang_name_of(self, pod: TrimmedPod) -> str | None:
-        """Return `name-index` from the labels, and not the hash that they also have as the group's key."""
+        """Return `NAME-INDEX` from the Pod's labels for the set's name and the group's index, or None."""
         labels = pod.metadata.labels or {}
         name = labels.get("leaderworkerset.sigs.k8s.io/name")
         index = labels.get("leaderworkerset.sigs.k8s.io/group-index")

@@ -26,10 +26,10 @@ _IN_USE: Final = re.compile(
 
 
 class MissingQuota(NamedTuple):
-    """The Kueue quota that a gang lacks: `missing` more of `resource` in `flavor`, in base units.
+    """The amount of Kueue quota that a gang lacks for one resource in one flavor, in base units.
 
-    `quota` is the most that its queue can get, with all that it may borrow, if the gang is larger than that.
-    It is None if others use it.
+    If the gang is too large for its queue, `quota` is the queue's maximum, borrowing included. If the quota
+    is only in use by other jobs, `quota` is None.
     """
 
     resource: str
@@ -57,18 +57,18 @@ class MissingQuota(NamedTuple):
 
 
 def parse_missing_quota(message: str) -> list[MissingQuota]:
-    """Return the quota that a gang lacks by `message`; empty if that is about something else."""
+    """Parse the quota shortages in a message of Kueue; empty if the message reports none."""
     return list(dict.fromkeys((*_parse_quota_too_small(message), *_parse_quota_in_use(message))))
 
 
 def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
-    """One clause for each quota. They name their flavors if there are several."""
+    """Return a clause for each quota shortage, with its flavor if several flavors are short."""
     several = len({each.flavor for each in lacking}) > 1
     return [f"in flavor {each.flavor}, {each.text}" if several else each.text for each in lacking]
 
 
 def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:
-    """One remedy for each flavor, since either flavor is enough."""
+    """Return one instruction to raise the quota for each flavor. Any one of them is enough."""
     flavors = dict.fromkeys(each.flavor for each in lacking)
     return [" and ".join(each.remedy_text for each in lacking if each.flavor == flavor) for flavor in flavors]
 

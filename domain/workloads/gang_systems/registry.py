@@ -38,7 +38,7 @@ def adapter_for_scheduler(name: str) -> GangSystemAdapter | None:
 
 
 def verdict_from_event(event: TrimmedEvent) -> ReportedVerdict | None:
-    """Return what a Kubernetes Event adds to the conditions of its object; None if nothing."""
+    """Return the scheduler's verdict in a Kubernetes Event; None if it adds nothing to the conditions."""
     adapter = adapter_for_scheduler(event.reporter)
     return kube_scheduler_event_verdict(event) if adapter is None else adapter.verdict_from_event(event)
 

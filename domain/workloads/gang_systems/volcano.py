@@ -72,10 +72,10 @@ class _VolcanoPodGroup(Trimmed):
 
 
 class Volcano(GangSystemAdapter):
-    """A PodGroup of Volcano with `minMember`. Its Pods name it in an annotation.
+    """Reads Volcano's PodGroups, which have a `minMember`. A Pod names its PodGroup in an annotation.
 
-    Volcano first lets a PodGroup into its queue (phase Inqueue), and creates the Pods of its own Jobs only
-    then. Why it does not is in Events alone.
+    Volcano creates the Pods of a Volcano Job only after it has admitted the PodGroup to its queue (phase
+    Inqueue). Only Events report why a PodGroup is not admitted.
     """
 
     system = "Volcano"
@@ -89,7 +89,7 @@ class Volcano(GangSystemAdapter):
 
     def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         group = msgspec.convert(body, _VolcanoPodGroup)
-        requests = pod_requests_among(group.spec.min_resources)
+        requests = filter_pod_requests(group.spec.min_resources)
         pod_sets = _infer_pod_sets(group.spec, requests)
         return ForeignGang(
             group.spec.min_member,
@@ -106,7 +106,7 @@ class Volcano(GangSystemAdapter):
         return (pod.metadata.annotations or {}).get(VOLCANO_GROUP)
 
     def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
-        """Return why a PodGroup does not get into its queue, or how often one that did was tried."""
+        """Parse an Event of Volcano: why a PodGroup is not admitted, or how often scheduling failed."""
         if event.subject_ref.kind != "PodGroup" or event.reason != "Unschedulable":
             return None
         if _GANG_MESSAGE_PART in event.text:
@@ -115,7 +115,10 @@ class Volcano(GangSystemAdapter):
 
 
 def _verdicts_from_status(status: _VolcanoStatus) -> Iterator[ReportedVerdict]:
-    """The phase, and the newest condition alone: `Unschedulable` stays on a group that runs."""
+    """Yield an admission verdict from the phase, and a scheduling verdict from the newest condition.
+
+    Older conditions are ignored, since `Unschedulable` stays on a PodGroup that runs.
+    """
     if status.phase:
         admitted = "False" if status.phase == "Pending" else "True"
         yield ReportedVerdict(ADMITTED, admitted, status.phase, "", _SCHEDULER)
@@ -126,7 +129,7 @@ def _verdicts_from_status(status: _VolcanoStatus) -> Iterator[ReportedVerdict]:
 
 
 def _task_minimums(spec: _VolcanoSpec) -> dict[str, int]:
-    """Return the minimums of the tasks. They count only if their sum does not exceed `minMember`."""
+    """Return `minTaskMember`; empty if its sum is 0 or exceeds `minMember`, as it then has no effect."""
     return spec.min_task_member if 0 < sum(spec.min_task_member.values()) <= spec.min_member else {}
 
 
@@ -150,7 +153,7 @@ def _is_hard_topology(topology: _VolcanoTopology | None) -> bool:
     return topology is not None and topology.mode == "hard"
 
 
-def pod_requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
+def filter_pod_requests(resources: Mapping[str, Quantity]) -> dict[str, str]:
     """Return the entries of a resource list of Volcano that are requests of Pods.
 
     `minResources` names most resources twice, as `cpu` and `requests.cpu`, and counts Pods like a resource.
@@ -163,7 +166,7 @@ def pod_requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
 
 
 def _infer_pod_sets(spec: _VolcanoSpec, requests: dict[str, str]) -> list[PodSet]:
-    """Return the gang's Pods, if all are of one task. Only then do they request equal parts."""
+    """Split the gang's total requests evenly into one PodSet; empty unless all Pods are of one task."""
     count, tasks = max(spec.min_member, 1), list(spec.min_task_member.values())
     if len(tasks) != 1 or tasks[0] < count or not requests:
         return []

@@ -119,11 +119,11 @@ class JobKind(_StrictStruct, frozen=True, kw_only=True):
 
 
 def read_job_kind(document: Mapping[str, Any]) -> JobKind:
-    """Return the declaration in `document`. Raises ValueError, with field and rule."""
+    """Parse and validate a JobKind document. Raise ValueError that names the invalid field and the rule."""
     try:
         declaration = msgspec.convert(document, JobKind)
     except msgspec.ValidationError as error:
-        raise ValueError(_as_field_error(str(error))) from None
+        raise ValueError(_reword_as_field_error(str(error))) from None
     if not _CRD_NAME.fullmatch(name := declaration.metadata.name):
         rule = "must be the name of the CRD, such as elasticjobs.example.com"
         raise ValueError(f'metadata.name: Invalid value: "{name:.80}": {rule}')
@@ -141,8 +141,8 @@ def read_job_kind(document: Mapping[str, Any]) -> JobKind:
     return declaration
 
 
-def _as_field_error(message: str) -> str:
-    """Reword an error of msgspec, such as "Object contains unknown field `x` - at `$.spec`"."""
+def _reword_as_field_error(message: str) -> str:
+    """Reword a validation error of msgspec as a Kubernetes field error: `spec.kind: Required value`."""
     problem, _, place = message.partition(" - at `$.")
     place = place.removesuffix("`")
     if found := re.fullmatch(r"Object (contains unknown|missing required) field `(.*)`", problem, re.DOTALL):
@@ -172,7 +172,7 @@ def split_path(path: str) -> Steps:
 
 
 def retained_fields_of(spec: JobKindSpec) -> Fields:
-    """Return the fields to which the paths of `spec` lead. Raises ValueError if a path breaks a rule."""
+    """Return the fields of a job to store, as its JobKind declares. Raise ValueError for a bad path."""
     retained: dict[str, Any] = {"status": {}}
     if spec.active_deadline_seconds:
         retained["status"]["startTime"] = FieldContent.PLAIN
@@ -194,7 +194,7 @@ def retained_fields_of(spec: JobKindSpec) -> Fields:
 
 
 def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | FieldContent | None]]:
-    """Yield each field that has a path: its name, its path, where that starts, and what is retained there."""
+    """Yield (field name, path, start of the path, content to store) for each path in a JobKind."""
     for index, role in enumerate(spec.roles):
         place, start = f"spec.roles[{index}]", split_path(role.path.removeprefix(ROOT))
         yield f"{place}.path", role.path, (), None
@@ -237,7 +237,10 @@ def _parse_path(path: str, field: str) -> Steps:
 
 
 def _add_retained_field(kept: dict[str, Any], steps: list[str], value: Fields | FieldContent | None) -> None:
-    """Retain `value` at `steps`. With None, that is an object whose fields other paths add."""
+    """Add the path `steps` to the tree of fields to store. Raise ValueError if two paths conflict.
+
+    A `value` of None adds an empty object, whose fields other paths add.
+    """
     *above, last = steps
     for step in steps if value is None else above:
         inner = kept.setdefault(step, {})
@@ -251,9 +254,9 @@ def _add_retained_field(kept: dict[str, Any], steps: list[str], value: Fields | 
 
 
 def _merge_wildcard_fields(kept: Any) -> Any:
-    """Give a field that is named beside `*` what `*` retains, since a log looks for the name first.
+    """Merge the fields stored under the wildcard `*` into each of its explicitly named siblings.
 
-    For the same reason, `*` retains nothing of the fields in `_NEVER_ROLES`.
+    Trimming prefers a named entry to `*`. So an empty entry for each of `_NEVER_ROLES` hides it from `*`.
     """
     if isinstance(kept, FieldContent) or not (shared := kept.get(EACH_VALUE, {})):
         return (

@@ -29,7 +29,7 @@ _LONGEST_LABEL: Final = 63
 
 
 class JobGangObjects(NamedTuple):
-    """The Workload and PodGroup of a Job, in creation order, and the `pod_spec` added to each Pod."""
+    """A Job's Workload and PodGroup, and the spec fields that link each Pod to the PodGroup."""
 
     objects: tuple[dict[str, Any], ...]
     pod_spec: dict[str, Any]
@@ -39,7 +39,7 @@ def build_job_gang(job: Mapping[str, Any]) -> JobGangObjects | None:
     """Return the Workload and PodGroup that the controller makes of a Job's `spec.scheduling`, or None.
 
     The hashes in the names are not the controller's. The PodGroup names the PriorityClass of the Pods, and
-    lacks the `priority` that admission finds for it. Raises ValueError, with field and rule.
+    lacks the numeric `priority`, which admission sets. Raises ValueError if a field of the Job is invalid.
     """
     name, spec, _ = name_spec_and_status(job)
     metadata = ManifestSection(job).at("metadata")
@@ -72,7 +72,7 @@ def build_job_gang(job: Mapping[str, Any]) -> JobGangObjects | None:
 
 
 def uses_spec_scheduling(job: Mapping[str, Any]) -> bool:
-    """Whether the PodGroup of a Job follows its `spec.scheduling`."""
+    """Whether the Job controller creates this Job's PodGroup from the Job's `spec.scheduling`."""
     whole = ManifestSection(job)
     return (
         whole.at("spec").fields.get("scheduling") is not None
@@ -95,7 +95,7 @@ def gang_minimum(spec: ManifestSection) -> int | None:
 def _manifest_without_spec(
     kind: Kind, name: str, job: ManifestSection, owners: list[dict[str, Any]]
 ) -> dict[str, Any]:
-    """Build an object with `owners`. `job` is the metadata of the Job."""
+    """Build the apiVersion, kind and metadata of an object that the Job controller creates for a Job."""
     metadata = {
         "name": name,
         "namespace": job.text("namespace"),

@@ -24,13 +24,13 @@ __all__ = ["JobPart", "JobView"]
 
 
 class JobView(NamedTuple):
-    """A job, a group or a Pod (`ref`) with its objects, Pods and groups, as the checks see it.
+    """A job, a group or a single Pod, with the related objects, Pods and groups that the checks need.
 
-    `parts` begin with the object that its user edits; a single Pod has none. `pods` are all that exist, also
-    those that have ended. `groups` are the roots of their trees. `wanted` is how many Pods it wants now, and
-    `needed` how many of them are enough; both are None if that is not known. `missing` are the wanted Pods
-    that do not exist. Their paths are those in the first of `parts`. A Pod that has failed or is being
-    deleted is missing, too, until it is replaced. A job that has ended lacks none.
+    `parts` are the job's objects, the top-level one first; a single Pod has none. `pods` include ended Pods.
+    `groups` are the root groups. `wanted` is the desired number of Pods and `needed` the minimum; both are
+    None if unknown. `missing` are the desired Pods that do not exist, with template paths into the top-level
+    object. A failed or terminating Pod counts as missing until it is replaced. An ended job has no missing
+    Pods.
     """
 
     ref: Ref
@@ -54,12 +54,12 @@ class JobView(NamedTuple):
 
     @property
     def bound(self) -> list[Pod]:
-        """The Pods on nodes that have not ended."""
+        """The Pods that are bound to a node and have not ended."""
         return [pod for pod in self.pods if pod.bound_to is not None and not pod.terminal]
 
 
 def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: OwnerLookup | None = None) -> JobView:
-    """The view of a job, a group or a Pod. `makers` remember what they have read, also for other States."""
+    """Build the JobView of a job, a group or a Pod. Pass `makers` to reuse a cache of owners."""
     if ref.kind == POD.name:
         return JobView(ref, pods=(state.pods[ref.key],), wanted=1, needed=1)
     ownership = ownership_index_for(state, makers or OwnerLookup(manifests_at, {}), ref.namespace)
@@ -72,7 +72,7 @@ def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: OwnerLook
 
 
 def root_group_of(state: State, record: Pod | Group) -> Group | None:
-    """The highest group that `record` is in, or is. None for a Pod whose group does not exist."""
+    """Return the root of the group tree of a Pod or a group; None for a Pod without an existing group."""
     group = record if isinstance(record, Group) else state.groups.get(record.group or "")
     return None if group is None else state.forest.ancestor_chain(group.kind, group.key).root or group
 
@@ -102,7 +102,7 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
 
 
 def _collect_job_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
-    """Return `node` with the Pods that it has and lacks. Add it, and its current children, to `parts`."""
+    """Return a job's existing and missing Pods, and add its object and current descendants to `parts`."""
     part = parts[node] = _read_job_part(state, node)
     reader = part.reader
     children = every = [_collect_job_parts(state, child, parts) for child in node.children]
@@ -162,9 +162,9 @@ def _read_job_part(state: State, node: JobNode) -> JobPart:
 
 
 def _spare_pod_count(state: State, view: JobView) -> int:
-    """Return the number of wanted Pods that the job's gangs can do without.
+    """Return how many Pods the job wants beyond the minimums of its gangs.
 
-    A minimum of 1 makes no gang: Volcano gives such a group to every Deployment and Job.
+    A group with a minimum of 1 is ignored: Volcano gives such a group to every Deployment and Job.
     """
     sizes = Counter(pod.group for pod in view.pods if is_active(pod))
     leaves = [leaf for root in view.groups for leaf in state.leaf_group_keys(root.kind, root.key)]
@@ -175,7 +175,7 @@ def _spare_pod_count(state: State, view: JobView) -> int:
 
 
 def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView:
-    """Build the view of a group, with the parts of the job whose only gang it is."""
+    """Build the JobView of a group. Include the owning job's objects if this is the job's only gang."""
     group = state.groups_of_kind(ref.kind)[ref.key]
     pods = tuple(
         pod for leaf in state.leaf_group_keys(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
@@ -189,7 +189,7 @@ def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView
 
 
 def _common_owners(ownership: OwnershipIndex, records: Iterable[Pod | Group]) -> list[JobNode]:
-    """The jobs that own all of `records`, the highest first."""
+    """Return the jobs that own all the given Pods and groups, the top-level owner first."""
     nodes = {ownership.node_of.get(record.subject) for record in records}
     first, *others = ([] if node is None else node.owner_chain for node in nodes)
     return [node for node in reversed(first) if all(node in line for line in others)]

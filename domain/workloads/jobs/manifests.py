@@ -74,18 +74,18 @@ class ManifestSection(NamedTuple):
         """The path of a field if it is 0, else an empty one."""
         return (*self.path, name) if self.number(name, None) == 0 else ()
 
-    def unusual_managed_by(self, *usual: str) -> str:
-        """Return `managedBy`; empty if that names a `usual` controller."""
+    def non_default_managed_by(self, *usual: str) -> str:
+        """Return the field `managedBy`; empty if it names one of the job's default controllers."""
         named = self.text("managedBy")
         return "" if named in usual else named
 
     def time_after_start(self, seconds: int | None) -> int | None:
-        """Return the time at which so many `seconds` have passed since the `startTime` of this status."""
+        """Return this status's `startTime` plus `seconds`, in microseconds; None if either is unset."""
         start = self.time("startTime")
         return None if start is None or seconds is None else start + seconds * SECOND
 
     def first_true_condition(self, by: str, *types: str) -> Quoted | None:
-        """Quote the first true condition of these types, as a report of the program `by`."""
+        """Return the reason and message of the first of these condition types that is True, or None."""
         true = {
             each.text("type"): each for each in self.items_of("conditions") if each.text("status") == "True"
         }
@@ -95,7 +95,7 @@ class ManifestSection(NamedTuple):
         return None
 
     def quote_status(self, by: str, reason: str, message: str, time: str = "lastTransitionTime") -> Quoted:
-        """Return a report of the program `by`, dated by the field `time`."""
+        """Wrap a status reason and message as a quote, with the controller's name and a timestamp."""
         since = self.time(time) or 0
         return Quoted(by=by, reason=reason, message=message, since=since, last=since)
 
@@ -107,7 +107,7 @@ class ManifestSection(NamedTuple):
         labels: Mapping[str, str],
         field: str = "template",
     ) -> PodRole:
-        """The Pods of the template in `field`, to which their controller adds `marks` and `labels`."""
+        """Build a PodRole from a Pod template in this section, adding the labels its controller sets."""
         template = self.at(field)
         template.at("spec").required_items("containers")
         metadata = template.at("metadata")

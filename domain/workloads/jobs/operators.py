@@ -26,8 +26,8 @@ _TRUE: Final = ("1", "t", "true")
 class OperatorSignature(NamedTuple):
     """The way to recognize an operator's Deployment, and to read which namespaces it watches.
 
-    `named` is a pattern for its names. One of its `flags` lists its namespaces, or else its `variable`. With
-    the flag `overruled_by`, they are chosen by something that ganger does not read.
+    `named` is a regex for the Deployment's name. The namespaces are listed in one of the command-line
+    `flags`, or else in the environment `variable`. If the flag in `overruled_by` is set, they are unknown.
     """
 
     named: str
@@ -75,12 +75,12 @@ class _Container(msgspec.Struct, rename="camel"):
 
 
 def looks_like_operator(name: str) -> bool:
-    """Whether a Pod or a Deployment may be an operator. The server of an operator's webhooks is none."""
+    """Whether the name of a Pod or a Deployment suggests an operator. Webhook servers do not count."""
     return _LIKE_OPERATOR.search(name) is not None and "webhook" not in name
 
 
 def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
-    """The field `WATCHED` for the Deployment `name`, whose JSON is `text`; empty if it is not known."""
+    """Return `{WATCHED: namespaces}` from the JSON of an operator's Deployment; empty if unknown."""
     if not looks_like_operator(name):
         return {}
     deployment = msgspec.json.decode(text)
@@ -102,13 +102,16 @@ def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
 
 
 def _are_all_settings_visible(containers: Sequence[_Container]) -> bool:
-    """Whether no setting is hidden: a dump has no arguments, and a shell or a ConfigMap can add some."""
+    """Whether the containers' manifests show all their arguments and environment variables.
+
+    A dump omits the arguments, and a shell (`-c`) or `envFrom` can add settings.
+    """
     words = [word for each in containers for word in (*each.command, *each.args)]
     return bool(words) and "-c" not in words and not any(each.env_from for each in containers)
 
 
 def _watch_namespace_values(operator: OperatorSignature, container: _Container, home: str) -> list[str]:
-    """The values that choose the namespaces, as they are written."""
+    """Return the raw values of the flags or variables that set which namespaces an operator watches."""
     variables = {each.name: _env_value(each, home) for each in container.env}
     words = [
         _REFERENCE.sub(lambda found: variables.get(found[1], _UNKNOWN), word)
@@ -131,14 +134,14 @@ def _watch_namespace_values(operator: OperatorSignature, container: _Container, 
 
 
 def _env_value(variable: _Variable, home: str) -> str:
-    """Return the variable's value, or `_UNKNOWN`: a dump leaves out each `value`, so none is not empty."""
+    """Return an environment variable's value; `_UNKNOWN` if the manifest omits it, as a dump does."""
     if (variable.value_from or {}).get("fieldRef", {}).get("fieldPath") == "metadata.namespace":
         return home
     return _UNKNOWN if variable.value is None else variable.value
 
 
 def _flag_values(words: Sequence[str], flags: Sequence[str], bare: str | None = None) -> list[str]:
-    """The values of `--flag=value` and `-flag value`. A flag that takes no next word has the value `bare`."""
+    """Return the values of `flags` in a command line. Without `=`, use `bare` if set, else the next word."""
     found = []
     for word, following in zip(words, [*words[1:], _UNKNOWN], strict=False):
         flag, equals, value = word.partition("=")

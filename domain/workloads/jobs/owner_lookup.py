@@ -28,9 +28,9 @@ class LoggedCluster(Protocol):
 
 
 class OwnerLookup(NamedTuple):
-    """Looks up the owners of Pods and groups in their logged manifests, with the cache `known`.
+    """Looks up the owners of Pods and groups in their logged manifests, and caches them.
 
-    Positions after `forked_at` are those of a copy of the cluster.
+    In a forked copy of a cluster, manifests logged after the position `forked_at` are not cached.
     """
 
     manifests_at: ManifestsAt
@@ -41,7 +41,7 @@ class OwnerLookup(NamedTuple):
     def for_cluster(
         cls, cluster: LoggedCluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
     ) -> "OwnerLookup":
-        """Build one for the States of `cluster`, or for a copy with its own manifests after `forked_at`."""
+        """Build a lookup that shares the cluster's owner cache. The other arguments are for a fork."""
         return cls(manifests_at or cluster.manifests_at, _owner_cache_of(cluster.state), forked_at)
 
     def pair_with_owners(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, OwnerMetadata]]:
@@ -73,9 +73,9 @@ class OwnerLookup(NamedTuple):
 
 
 def _owner_cache_of(state: State) -> _OwnerCache:
-    """Return the cache of owners for `state`: at most two entries for each of its Pods and groups.
+    """Return the State's cache of owners. Other threads may change the State meanwhile.
 
-    Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
+    If the cache has over twice as many entries as there are Pods and groups, drop those of deleted objects.
     """
     cache: _OwnerCache = state.cached(OwnerLookup, None, dict)
     kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites

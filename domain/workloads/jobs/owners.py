@@ -62,7 +62,7 @@ class OwnerMetadata(NamedTuple):
 
     @classmethod
     def from_metadata(cls, metadata: Mapping[str, Any]) -> "OwnerMetadata":
-        """Read the owners and job labels in `metadata`. A node is no owner: it only mirrors its Pods."""
+        """Read the owners and job labels in `metadata`. Ignore a Node as the owner of a mirror Pod."""
         labels = metadata.get("labels") or {}
         references = sorted(
             metadata.get("ownerReferences") or (), key=lambda each: not each.get("controller")
@@ -73,7 +73,7 @@ class OwnerMetadata(NamedTuple):
         )
 
     def parent_by_labels(self, owner: OwnerRef) -> OwnerRef | None:
-        """Return the owner of `owner`, if the labels name it."""
+        """Infer the parent of an owner from the object's labels, such as a ReplicaSet's Deployment."""
         labels = dict(self.labels)
         if owner.kind == "ReplicaSet" and TEMPLATE_HASH in labels:
             return OwnerRef("Deployment.apps", owner.name.removesuffix(f"-{labels[TEMPLATE_HASH]}"))
@@ -81,9 +81,9 @@ class OwnerMetadata(NamedTuple):
         return OwnerRef(kind, sanitize_name(labels[label])) if label in labels else None
 
     def candidate_job_names(self, word: str) -> Iterator[str]:
-        """The names of the jobs of one kind that may have made the object.
+        """Yield the names of the jobs of one kind that may have created the object.
 
-        `word` is from `normalize_kind`.
+        The kind is given as `normalize_kind` returns it, such as `pytorchjob`.
         """
         if (labelled := dict(self.labels).get(_LABELS.get(word, ""))) is not None:
             yield labelled
@@ -100,7 +100,7 @@ class OwnerMetadata(NamedTuple):
         return any(name in self.candidate_job_names(word) for word in words)
 
     def job_subject(self, namespace: str) -> str | None:
-        """The job as people know it: `Job/default/llama`. None if nothing owns the object."""
+        """Return the owning job as `Job/default/llama`; None if the object has no owner."""
         if not self.owners:
             return None
         owner = self.parent_by_labels(self.owners[0]) or self.owners[0]

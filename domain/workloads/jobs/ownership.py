@@ -35,9 +35,10 @@ _NOT_CREATED: Final = b'"reason":"FailedCreate'
 
 
 class JobNode:
-    """A job or a part of one. `read` is its object; without it, only references to it are known.
+    """A job, or a child object of a job, in the tree of owners.
 
-    `records` are the Pods and groups that it owns directly. `is_in_cycle`: its owners lead back to it.
+    `read` is its stored object, or None if only references to it are known. `records` are the Pods and groups
+    that it owns directly. `is_in_cycle` is true if its owner references form a cycle.
     """
 
     def __init__(self, ref: Ref, owner: OwnerRef, read: ReadObject | None) -> None:
@@ -61,9 +62,9 @@ class JobNode:
 
 
 class OwnerChains:
-    """The jobs above single objects of a namespace. It looks only at the owners of what it is asked about.
+    """Resolves the chain of owning jobs for single objects of a namespace, on demand.
 
-    `read` gives the object of a job by its kind and name, and `maker_of` the maker of a Pod by its subject.
+    The callback `read` looks up a job by kind and name, and `maker_of` looks up the owners of a Pod.
     """
 
     def __init__(
@@ -78,7 +79,7 @@ class OwnerChains:
         self._nodes: dict[tuple[str, str, bool], JobNode] = {}
 
     def owning_job(self, maker: OwnerMetadata, depth: int = 0) -> JobNode | None:
-        """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
+        """Return the job that owns an object, or None. If a Pod owns the object, use that Pod's job."""
         owner = maker.owners[0] if maker.owners else None
         if depth > _MAX_DEPTH:
             return None
@@ -95,13 +96,13 @@ class OwnerChains:
         return None
 
     def _is_orphan(self, maker: OwnerMetadata) -> bool:
-        """Whether an earlier Job with the name of a present one has left the object behind."""
+        """Whether the object is left over from a deleted Job whose name a new Job has reused."""
         labels = dict(maker.labels)
         job = self._read(("Job.batch", labels.get(JOB_NAME, "")))
         return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
 
     def _get_or_create_node(self, owner: OwnerRef, below: OwnerMetadata, depth: int) -> JobNode:
-        """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
+        """Return an owner's JobNode, creating it and its ancestors. `below` is a child's metadata."""
         if "." not in owner.qualified:
             kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
             owner = owner._replace(qualified=next(kinds, owner.kind))
@@ -135,9 +136,9 @@ class OwnerChains:
 
 
 class OwnershipIndex(OwnerChains):
-    """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject.
+    """The owner trees of all jobs in a namespace. `node_of` maps each Pod and group to its direct owner.
 
-    `refused` are the jobs that only an Event names, which says that they could not make a Pod.
+    `refused` lists the jobs that are known only from a FailedCreate Event.
     """
 
     def __init__(
@@ -183,7 +184,7 @@ class _RecordWithOwners(NamedTuple):
 
 
 class _ObjectsByNamespace:
-    """The records and the objects of jobs in a State, by namespace, and the indexes that were asked for."""
+    """A State's Pods, groups and job objects by namespace, with the ownership indexes built so far."""
 
     def __init__(self, state: State) -> None:
         self.records: dict[str, list[Pod | Group]] = defaultdict(list)
@@ -215,10 +216,10 @@ _namespaces: Final = once_per_state(_ObjectsByNamespace)
 
 @contextmanager
 def preserve_ownership_index(state: State, makers: OwnerLookup, events: Iterable[Payload]) -> Iterator[None]:
-    """Preserve the index of a copy of a cluster, while its `state` gets the `events` of a job it has read.
+    """Update the cached ownership indexes, instead of rebuilding them, after a block applies `events`.
 
-    If they only add objects, those are filed, so that many jobs do not cost one index each. No other thread
-    may use `state`.
+    This works only if the events just add objects. It is meant for adding the Pods of many known jobs to a
+    copy of a cluster. No other thread may use `state`.
     """
     namespaces = _namespaces(state)
     yield
@@ -235,7 +236,7 @@ def preserve_ownership_index(state: State, makers: OwnerLookup, events: Iterable
 
 
 def ownership_index_for(state: State, makers: OwnerLookup, namespace: str) -> OwnershipIndex:
-    """Return the index of the jobs of `namespace` with their Pods. It reads no other manifests."""
+    """Return the cached OwnershipIndex of a namespace, built from that namespace's manifests alone."""
     namespaces = _namespaces(state)
     if namespace not in namespaces.indexes:
         made = makers.pair_with_owners(namespaces.records.get(namespace, ()))

@@ -38,7 +38,7 @@ def qualified_kind(manifest: Mapping[str, Any]) -> str:
 
 
 def manifest_name(manifest: Mapping[str, Any]) -> str:
-    """The name of an object that is not created yet. Raises BadRequest if it has none."""
+    """Return a manifest's `name`, or else its `generateName` prefix. Raise BadRequest if it has neither."""
     metadata = manifest.get("metadata")
     name = metadata.get("name") or metadata.get("generateName") if isinstance(metadata, dict) else None
     if not isinstance(name, str) or not name.rstrip("-"):
@@ -61,9 +61,9 @@ def owner_reference(manifest: Mapping[str, Any], uid: str) -> dict[str, Any]:
 
 
 def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
-    """The Pods of a job, with the same names every time. Any other object stands for itself.
+    """Return the Pod manifests of a job, with deterministic names. Return any other object unchanged.
 
-    A suspended job has none. Raises BadRequest if the job is invalid, or does not say what its Pods are.
+    A suspended job has no Pods. Raise BadRequest if the job is invalid or lacks a Pod template.
     """
     reader = READER_OF.get(qualified_kind(manifest))
     if reader is None:
@@ -94,9 +94,9 @@ def roles_in_creation_order(roles: Iterable[PodRole], facts: JobFacts | None) ->
 
 
 class PodMaker:
-    """Makes the Pods that the job `name` lacks beside its `present` ones. Each of them gets `metadata`.
+    """Builds manifests for the missing Pods of a job, and adds the given `metadata` to each.
 
-    `taken` has the keys of all Pods of the cluster.
+    `present` are the job's existing Pods. `taken` has the keys of all Pods, to avoid name clashes.
     """
 
     def __init__(
@@ -121,7 +121,7 @@ class PodMaker:
             }
 
     def _missing_names_and_labels(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
-        """Yield the name and the own labels of each Pod of `role` that does not exist, without end."""
+        """Yield an endless series of names and index labels for a role's Pods, skipping existing Pods."""
         prefix = self._name if role.name == "main" else f"{self._name}-{role.name.lower()}"
         naming = role.naming or PodNaming(f"{prefix}-{{index}}")
         present = (dict(pod.labels) for pod in self._present if is_active(pod))
@@ -158,7 +158,7 @@ def filter_simulated_pods(pods: Iterable[Pod]) -> list[Pod]:
 
 
 def roles_still_missing(missing: Sequence[PodRole], made: Sequence[Pod]) -> list[PodRole]:
-    """Return what is left of the `missing` Pods beside those that ganger has `made`."""
+    """Reduce each role's count of missing Pods by the simulated Pods that ganger has already made."""
     marked = [role._replace(marks=((MADE_FOR_ROLE, role.name.lower()),)) for role in missing]
     return [
         role._replace(number=left.number)
@@ -169,10 +169,10 @@ def roles_still_missing(missing: Sequence[PodRole], made: Sequence[Pod]) -> list
 def with_domain_affinity(
     domains: ExclusivePlacement | None, labels: Mapping[str, str], spec: Mapping[str, Any]
 ) -> Iterator[tuple[Mapping[str, str], Mapping[str, Any]]]:
-    """Yield the labels and the spec of each missing Pod of a role, with its unit's affinity, without end.
+    """Endlessly yield labels and a spec for a role's missing Pods, with exclusive-topology affinity.
 
-    Sources: pod_webhook.go of JobSet 0.12 and of LeaderWorkerSet 0.10. They give the first Pod of a unit
-    these terms, and the others a nodeSelector for its domain, which has the same effect.
+    Sources: pod_webhook.go of JobSet 0.12 and of LeaderWorkerSet 0.10. These webhooks give the affinity to
+    the first Pod of a Job or group, and an equivalent nodeSelector to its other Pods.
     """
     if domains is None:
         yield from repeat((labels, spec))

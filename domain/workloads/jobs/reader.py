@@ -22,11 +22,11 @@ FieldPath = tuple[str | int, ...]
 
 
 class ExclusivePlacement(NamedTuple):
-    """Exclusive placement: Pods with one value of `label`, a `unit`, have a `topology` domain alone.
+    """The rule that each unit of Pods, such as a JobSet's Job, gets a topology domain to itself.
 
-    A unit has `size` Pods of the role. `begun` are the units that exist, each with how many it lacks.
-    The other units of one `family` get values that begin with that. With a `priority_label`, only units of
-    the same priority exclude each other, but in all namespaces.
+    The Pods of a unit share a value of `label`, and `size` of them have this role. `begun` lists the existing
+    units with their counts of missing Pods. New units get label values with the prefix `family`. With a
+    `priority_label`, only units of the same priority exclude each other, but in all namespaces.
     """
 
     topology: str
@@ -39,10 +39,10 @@ class ExclusivePlacement(NamedTuple):
 
 
 class PodNaming(NamedTuple):
-    """The `name` and the values of `labels` by which a controller distinguishes the Pods of a role.
+    """The patterns for the names and the label values that a controller gives to the Pods of a role.
 
-    In these, `{unit}` is the number of a unit of `size` Pods, such as a Job of a JobSet, and `{index}` that
-    of a Pod in its unit, which counts from `first`. With a `size` of 0, there is only one unit.
+    `{unit}` stands for the number of a set of `size` Pods, such as a Job of a JobSet. `{index}` stands for a
+    Pod's index in its set, starting at `first`. With a `size` of 0, there is only one set.
     """
 
     name: str
@@ -52,7 +52,7 @@ class PodNaming(NamedTuple):
 
 
 class PodRole(NamedTuple):
-    """A `number` of Pods that are made from one `template`, a PodTemplateSpec.
+    """A set of a job's Pods that share one PodTemplateSpec, such as its workers.
 
     `path` leads to the template in the object of the job, and is empty if its controller composes it.
     `marks` are the labels that distinguish its Pods from those of other roles. The template has them, too.
@@ -69,9 +69,9 @@ class PodRole(NamedTuple):
 
 
 class CreationOrder(NamedTuple):
-    """The `rule` by which the Pods of the roles in `later` are made only when others are ready.
+    """A controller's rule that creates the Pods of some roles (`later`) only when others are ready.
 
-    With `needs_only_node`, it is enough that those are bound. `way_out` is how its user ends the rule.
+    With `needs_only_node`, the other Pods only have to be bound. `way_out` says how to turn the rule off.
     """
 
     rule: str
@@ -93,9 +93,10 @@ class OperatorProgress(enum.Enum):
 
 
 class OperatorStatus(NamedTuple):
-    """The report in a job's status. `meaning` is that as a clause. `awaited` is a job that it waits for.
+    """The progress that an operator reports in a job's status.
 
-    It `is_fault` if waiting does not end it.
+    `meaning` explains the report, and `said` quotes it. `awaited` is another job that this job waits for.
+    `is_fault` marks a problem that waiting does not solve.
     """
 
     progress: OperatorProgress
@@ -106,7 +107,7 @@ class OperatorStatus(NamedTuple):
 
 
 class RollingUpdateLimits(NamedTuple):
-    """While its Pods are replaced, at most `unavailable` of its `replicas` may be down."""
+    """The number of replicas, and how many of them may be unavailable during a rolling update."""
 
     replicas: int
     unavailable: int
@@ -171,7 +172,7 @@ class JobFacts(NamedTuple):
 
     @property
     def excess_minimum_clauses(self) -> tuple[str, ...]:
-        """A clause if it needs more Pods than it wants. What its operator does then is not known."""
+        """A warning if the job's minimum exceeds its total number of Pods; else empty."""
         number, least = sum(role.number for role in self.roles), self.minimum or 0
         clause = (
             f"its minimum is {least} Pods, but it has only {number}, so it may be refused or wait for ever"
@@ -186,8 +187,8 @@ class JobFacts(NamedTuple):
 class JobPart(NamedTuple):
     """One object of a job, such as a JobSet or one of its Jobs.
 
-    Without `manifest`, it is only known from owner references or Events. Without `facts`, it was not read or
-    not understood, and `problem` says which. With `facts`, a `problem` is a reason to doubt them.
+    `manifest` is None if the object is known only from owner references or Events. `facts` is None if it was
+    not read or could not be parsed. `problem` says why, or else why the facts may be wrong.
     """
 
     ref: Ref
@@ -203,7 +204,7 @@ class JobPart(NamedTuple):
 
     @property
     def violates_job_kind(self) -> bool:
-        """Whether it was read, and does not match the JobKind that a user has written for it."""
+        """Whether the object's manifest does not match the JobKind that a user has declared for it."""
         return bool(self.reader and self.reader.is_of_user and self.manifest and self.facts is None)
 
 
@@ -298,7 +299,7 @@ class JobReader(ABC):
 
     @abstractmethod
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse a job's object. Raise ValueError, with field and rule, if it does not match its kind."""
+        """Parse a job's manifest. Raise ValueError that names the field if the manifest is invalid."""
 
     @property
     def unredacted_keys(self) -> tuple[str, ...]:
@@ -306,45 +307,45 @@ class JobReader(ABC):
         return (self.name_label, *self.public_labels, *self.managers, *self.declared.annotations)
 
     def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
-        """Return how its operator is named; None for a kind of Kubernetes, or if that is unknown."""
+        """Return the pattern for finding the operator's Deployment; None if built-in or unknown."""
         if self.controller == UNKNOWN_CONTROLLER or "." not in self.declared.kind.group:
             return None
         return OPERATORS.get(self.controller) or OperatorSignature(re.escape(self.controller))
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
-        """Return why Kueue's webhook refuses a job as its user wrote it. Its `queue` may be empty."""
+        """Return the errors with which Kueue's webhook would reject the job. `queue` may be empty."""
         return ()
 
     def with_referenced_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
-        """Return a job that has no children yet, with what `parse_job` needs of the objects that it names."""
+        """Add the objects that a childless job refers to, such as its runtime, to its manifest."""
         return manifest
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
-        """Return the children that count. The others are history, as are their Pods."""
+        """Return the job's current child objects, without leftovers of earlier runs or revisions."""
         return children
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
-        """The Pods for which a queue reserves quota at once, also those that the job wants only later."""
+        """Return the Pod roles that a queue reserves quota for, including Pods that are created later."""
         return facts.roles
 
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """The Pods that an object which has not ended lacks; None if that is not known.
+        """Return an unfinished job's roles, each with its number of missing Pods; None if unknown.
 
-        `pods` include those of its `children`. Raises ValueError as `facts` does.
+        `pods` include the Pods of the child objects. Raise ValueError if the manifest is invalid.
         """
         done = () if self.replaces_succeeded else (pod for pod in pods if pod.phase == "Succeeded")
         return unfilled_roles(facts.roles, [*filter(is_active, pods), *done])
 
 
 def is_active(pod: Pod) -> bool:
-    """Whether a controller counts `pod` as one that it has. Source: Kubernetes 1.34, IsPodActive."""
+    """Whether a Pod has not ended and is not being deleted. Source: Kubernetes 1.34, IsPodActive."""
     return not pod.terminal and pod.deletion is None
 
 
 def unfilled_roles(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
-    """Return `roles`, each reduced by its `pods`. A Pod that shows no role takes the first free place."""
+    """Subtract existing Pods from each role's count. A Pod of unknown role fills the first vacancy."""
     taken = Counter(role_index(roles, pod) for pod in pods)
     left = []
     for index, role in enumerate(roles):
@@ -356,7 +357,7 @@ def unfilled_roles(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRol
 
 
 def role_index(roles: Sequence[PodRole], pod: Pod) -> int | None:
-    """Return the index of the role of `pod`: by its labels, else by the last role in its name."""
+    """Return the index of a Pod's role, matched by its labels or else by its name; None if none matches."""
     if len(roles) == 1:
         return 0
     labels = set(pod.labels)

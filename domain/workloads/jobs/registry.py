@@ -78,7 +78,7 @@ def readers_in(state: State) -> ReadersByKind:
 
 @lru_cache(maxsize=32)
 def _parse_declared_readers(*bodies: bytes) -> ReadersByKind:
-    """Return all readers. A redacted or newer declaration leaves its kind to the general reader."""
+    """Return the built-in readers plus one for each logged JobKind. Skip JobKinds that do not parse."""
     declarations = []
     for body in bodies:
         with suppress(ValueError):
@@ -90,7 +90,7 @@ _declared_reader: Final = lru_cache(maxsize=256)(JobKindReader)
 
 
 def kind_names(readers: Iterable[JobReader]) -> frozenset[str]:
-    """Return the kinds of `readers` as subjects and owner references have them, without API group."""
+    """Return the names of the readers' kinds without their API group, such as `Job`."""
     return frozenset(reader.declared.kind.name for reader in readers)
 
 

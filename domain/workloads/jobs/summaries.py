@@ -17,7 +17,7 @@ from ganger.domain.workloads.jobs.readers.declared import JobKindReader
 
 
 class ParsedJob(NamedTuple):
-    """The trimmed manifest of a job, its facts (None if it is invalid), and the `body` for the log."""
+    """A job's trimmed manifest, its parsed facts (None if invalid), and the JSON to store in the log."""
 
     reader: JobReader
     manifest: Mapping[str, Any]

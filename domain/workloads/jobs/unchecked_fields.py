@@ -15,7 +15,7 @@ UNCHECKED: Final = "uncheckedFields"
 
 
 def with_unchecked_fields(declared: ReadKind, *paths: str) -> ReadKind:
-    """Extend `declared` to record which `paths`, such as `.spec.tasks[*].volumes`, a job sets."""
+    """Extend a kind's declaration to record which of these unevaluated field paths a job sets."""
     steps = {path: split_path(path) for path in paths}
 
     def derive_unchecked(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:

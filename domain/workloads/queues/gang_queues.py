@@ -36,7 +36,7 @@ class GangQueueReader(ABC):
     def with_pod_group_fields(
         self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]
     ) -> QueuedGang:
-        """`gang` with what the `manifest` of its PodGroup adds."""
+        """Return a copy of the gang, completed with the scheduler-specific fields of its PodGroup."""
 
     @abstractmethod
     def describe_assumed_config(self, tree: GangQueues) -> str:
@@ -45,7 +45,7 @@ class GangQueueReader(ABC):
     def counted_requests(
         self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
     ) -> tuple[dict[str, ByResource], bool]:
-        """Return what a queue counts of each Pod, by key, and whether it also counts unknown amounts."""
+        """Return each Pod's requests as its queue counts them, and whether some amounts are unknown."""
         return {pod.key: {name: int(n) for name, n in pod.spec.shape.requests} for pod in pods}, False
 
     def _read_queues_and_gangs(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
@@ -109,7 +109,7 @@ def pending_pods_of(state: State, group: str) -> list[Pod]:
 
 
 def _pods_needed_for_minimum(state: State, tree: Tree) -> Iterator[Pod]:
-    """The Pods that a group lacks on nodes for its minimum. Of subgroups, those that lack the fewest."""
+    """Yield the pending Pods a group needs to reach its minimum. Prefer subgroups that need the fewest."""
     group = tree.group
     if tree.children:
         for pods in sorted((list(_pods_needed_for_minimum(state, each)) for each in tree.children), key=len)[

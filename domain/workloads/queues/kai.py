@@ -69,7 +69,7 @@ class KaiQueueReader(GangQueueReader):
     group_kind = KAI_POD_GROUP
 
     def parse_queue(self, manifest: Mapping[str, Any]) -> GangQueue:
-        """Parse a Queue of KAI. A figure that is absent is 0."""
+        """Parse a Queue of KAI. An unset quota, limit or weight counts as 0."""
         queue = msgspec.convert(manifest, _KaiQueue)
         bounds = {name: queue.spec.resources.get(name, _KaiBounds()) for name in UNITS}
         allocated = {name: str(amount) for name, amount in queue.status.allocated.items()}
@@ -93,7 +93,7 @@ class KaiQueueReader(GangQueueReader):
     def with_pod_group_fields(
         self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]
     ) -> QueuedGang:
-        """Add the PodGroup's fields. Its class sets the priority, whatever its Pods have."""
+        """Add KAI's PodGroup fields to the gang. The PodGroup's PriorityClass overrides the Pods'."""
         spec = manifest.get("spec", {})
         named = state.priority_classes.get(spec.get("priorityClassName", ""))
         priority = gang.priority if named is None else named.value
@@ -138,7 +138,10 @@ class KaiQueueReader(GangQueueReader):
 
 
 def _claimed_gpus(state: State, pod: Pod) -> int | None:
-    """The devices of classes with `gpu` in their name; all devices count as 1. None if a claim is missing."""
+    """Count the GPUs that a Pod requests in ResourceClaims; None if a claim does not exist.
+
+    A GPU is a device whose class has `gpu` in its name. A request for all devices counts as 1.
+    """
     names = filter(None, state.claimant_of(pod).claim_names_by_entry().values())
     claims = [state.devices.claims.get(f"{pod.namespace}/{name}") for name in names]
     requests = (each[0] for claim in claims if claim is not None for each in claim.spec.requests)
@@ -151,13 +154,13 @@ def to_queue_amounts(amounts: ByResource) -> dict[str, int]:
 
 
 def to_spec_units(resource: str, amount: int) -> float:
-    """An amount as the spec of a Queue has it, rounded up."""
+    """Convert an amount to the units of a KAI Queue's spec. CPU and memory are rounded up."""
     unit = UNITS[resource]
     return amount / unit if resource == GPU and amount % unit else -(-amount // unit)
 
 
 def _gpu_quota_of_fraction(fraction: GpuFraction | None) -> int:
-    """Return the quota, with each device's part rounded to hundredths. Source: getExtendedResourceGpus."""
+    """Return the quota a fractional GPU request uses, to 0.01 GPU per device (getExtendedResourceGpus)."""
     if fraction is None:
         return 0
     return (fraction.part * 100 + CARD // 2) // CARD * fraction.devices * UNITS[GPU] // 100
@@ -204,7 +207,7 @@ def _parse_min_runtime(field: str, text: str | None) -> int | None:
 
 
 def _parse_time_or_zero(text: object) -> int:
-    """Return 0 if `text` is absent or no time: KAI ignores it then."""
+    """Parse an RFC 3339 time into microseconds; 0 if it is absent or invalid, since KAI then ignores it."""
     try:
         return parse_rfc3339(str(text))
     except ValueError:

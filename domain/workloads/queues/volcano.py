@@ -9,7 +9,7 @@ from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import PENDING, uses_capacity_plugin
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.volcano import pod_requests_among
+from ganger.domain.workloads.gang_systems.volcano import filter_pod_requests
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
 from ganger.domain.workloads.trimming.trimmed_objects import Quantity, Trimmed
@@ -76,7 +76,7 @@ class VolcanoQueueReader(GangQueueReader):
 
 
 def _parse_amounts(quantities: Mapping[str, Quantity]) -> dict[str, int]:
-    return parse_amounts(pod_requests_among(quantities))
+    return parse_amounts(filter_pod_requests(quantities))
 
 
 VOLCANO_QUEUES: Final = VolcanoQueueReader()

@@ -31,7 +31,7 @@ _UNNAMED: Final = "an unnamed reporter"
 
 
 def stored_event_key(namespace: str, uid: str, slot: int) -> str:
-    """The key of a stored Event about an object. In files that were tidied up, a uid is a key."""
+    """Return the storage key for one of an object's Event slots. The `uid` may be `namespace/name`."""
     return f"{_event_key_prefix(namespace, uid)}{slot}"
 
 
@@ -65,8 +65,8 @@ _EVICTION: Final = re.compile(r"Evict|Preempt(?:ed)?$|Reclaim(?:ed)?$")
 
 
 def is_eviction_event(reason: str, message: str) -> bool:
-    """Whether an Event reports an eviction, to judge by its reason: some are of the type `Normal`.
+    """Whether an Event reports an eviction, judged by its reason, since its type may be `Normal`.
 
-    The taint manager cancels an eviction under the same reason.
+    An Event in which the taint manager cancels an eviction does not count.
     """
     return _EVICTION.search(reason) is not None and not message.startswith("Cancelling")

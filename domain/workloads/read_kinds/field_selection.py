@@ -61,7 +61,7 @@ _decode_heading: Final = msgspec.json.Decoder(_WithMetadata).decode
 
 
 def pick_declared_fields(declared: ReadKind, source: Source, version: str = "") -> PickedObject:
-    """Return what the log stores of `source`, which was listed in `version` if it names none.
+    """Trim an object to its kind's declared fields. `version` is the fallback for its `apiVersion`.
 
     Raises ValueError if its metadata is wrong, or if it is too large.
     """
@@ -92,7 +92,7 @@ def pick_declared_fields(declared: ReadKind, source: Source, version: str = "") 
     if declared.derive is not None:
         manifest = declared.derive(metadata.name, text) | manifest  # a dump has derived them already
     return PickedObject(
-        key, metadata.uid, controlling_owner(metadata.owner_references), encode_within_limit(manifest)
+        key, metadata.uid, controlling_owner(metadata.owner_references), encode_within_size_limit(manifest)
     )
 
 
@@ -100,8 +100,8 @@ def as_json(source: Source) -> bytes | msgspec.Raw:
     return msgspec.json.encode(to_plain_json(source)) if isinstance(source, dict) else source
 
 
-def encode_within_limit(manifest: object) -> bytes:
-    """`manifest` as the log has it. Raises ValueError if it is too large."""
+def encode_within_size_limit(manifest: object) -> bytes:
+    """Encode a manifest as canonical JSON for the log. Raise ValueError if it exceeds the size limit."""
     body = canonical_json(manifest)
     if len(body) > MAX_OBJECT_BYTES:
         raise ValueError(
@@ -119,14 +119,14 @@ def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
 
 
 def trim_message(message: str) -> str:
-    """Return `message` without a quoted command, cut to the length that the log stores."""
+    """Hide the container command that a runtime's message may quote, and truncate the message."""
     return shorten_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
 
 
 def select_fields(
     value: Any, kept: Fields | FieldContent, annotations: tuple[str, ...] = (), depth: int = 0
 ) -> Any:
-    """Return only these fields of `value`, without nulls. Text in the place of fields is emptied."""
+    """Trim a JSON value to the declared fields, without nulls. Blank a string where an object belongs."""
     if depth > _MAX_DEPTH:
         raise ValueError(f"Invalid value: must be nested at most {_MAX_DEPTH} deep")
     if kept is FieldContent.POD_TEMPLATE or kept is FieldContent.POD_PATCH:

@@ -21,10 +21,10 @@ def manifests_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iter
 
 
 def is_kind_read(state: State, kind: ReadKind, namespace: str = "") -> bool:
-    """Whether this kind was read, so that an object which `state` lacks does not exist.
+    """Whether all objects of a kind were read, so that one which the State lacks does not exist.
 
-    A dump shows that by another object of the kind. An audit log does not: it has only the objects that were
-    changed in its time.
+    For a dump, one object of the kind is proof enough. For an audit log it is not, since that has only the
+    objects that changed while it was written.
     """
     if (kind.name, "") in state.listed or (kind.name, namespace) in state.listed:
         return True

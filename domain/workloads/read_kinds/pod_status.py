@@ -49,10 +49,10 @@ _decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 
 
 def stored_trouble_status(state: State, pod: Pod) -> dict[str, Any] | None:
-    """Return the `status` of a bound Pod that has failed, or is blocked from running; else None.
+    """Return the stored `status` of a bound Pod that has failed or is blocked from running; else None.
 
-    Plain pulling and creating is no trouble. An init container that runs is, and so is a restart: whether a
-    container has recovered depends on the time of the question. So is a postStart hook that is still to end.
+    A status is also stored for a running init container, a restarted container and an unfinished postStart
+    hook. None is stored for an ordinary image pull or container creation.
     """
     found = state.read_objects.get(POD_STATUS.name, {}).get(pod.key)
     return None if found is None or found.uid != pod.uid else found.manifest["status"]
@@ -61,9 +61,7 @@ def stored_trouble_status(state: State, pod: Pod) -> dict[str, Any] | None:
 def extract_trouble_status(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
     """Return the trimmed status of a bound Pod that has failed or is blocked; else None.
 
-    `source` is `pod`; most Pods are not decoded for this.
-
-    `source` is the JSON of `pod`; most Pods are not decoded for this.
+    `source` is the Pod's full JSON, which is decoded only if a text search suggests a problem.
     """
     phase = pod.status.phase
     if not pod.spec.node_name or phase == "Succeeded":
@@ -91,7 +89,7 @@ def extract_trouble_status(pod: TrimmedPod, source: Source) -> dict[str, Any] | 
 
 
 def _mark_post_start_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
-    """Mark the waiting containers that have a postStart hook, since a log stores no hook of a spec."""
+    """Flag each waiting container that has a postStart hook in the status, as the log omits spec hooks."""
     containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
     hooked = [each.get("name") for each in containers if "postStart" in (each.get("lifecycle") or ())]
     for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
@@ -100,7 +98,7 @@ def _mark_post_start_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None
 
 
 def drop_termination_messages(part: Any, field: str = "") -> None:
-    """Remove termination messages: they are a program's output, unless the runtime could not start it."""
+    """Remove containers' termination messages, which are program output, except for a StartError."""
     if isinstance(part, list):
         for each in part:
             drop_termination_messages(each, field)

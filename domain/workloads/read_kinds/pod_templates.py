@@ -43,10 +43,10 @@ FOR_CREATION: Final = fields(
 
 @cache
 def template_fields(annotations: tuple[str, ...]) -> Fields:
-    """Return the retained fields of a PodTemplateSpec, with these further `annotations`.
+    """Return the fields of a PodTemplateSpec that the log stores, including the given annotations.
 
-    Other volumes retain only their type. Fields are picked, not checked, so that the log has a template which
-    is invalid, too.
+    Of a volume that scheduling ignores, only the name and type are stored. Values are not validated, so an
+    invalid template is stored too.
     """
     container = {**fields_of_struct(TrimmedContainer), "securityContext": SECURITY_CONTEXT}
     spec = {

@@ -17,7 +17,7 @@ _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
 
 
 class BindFailure(NamedTuple):
-    """The parsed cause of a failed binding. Unnamed parts are empty. No retry helps if `is_denied`."""
+    """The plugin, webhook or policy that failed a Pod's binding, if named. No retry helps a denial."""
 
     plugin: str
     webhook: str
@@ -26,7 +26,7 @@ class BindFailure(NamedTuple):
 
 
 def parse_bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
-    """Parse a PodScheduled message; None if it is not about a binding, unless that `is_known`."""
+    """Parse a binding failure from a PodScheduled message; else None. `is_known` forces a result."""
     failed, webhook, policy = _FAILED.search(message), _WEBHOOK.search(message), _POLICY.search(message)
     if failed is None and not (is_known or is_refused_binding(message)):
         return None
@@ -39,12 +39,12 @@ def parse_bind_failure(message: str, *, is_known: bool = False) -> BindFailure |
 
 
 def is_refused_binding(message: str) -> bool:
-    """Whether `ganger schedule` reports that the API server refused a binding, or its dry run."""
+    """Whether a message of `ganger schedule` says that the API server refused a binding or its dry run."""
     return _REFUSED.match(message) is not None
 
 
 def provisioning_failure(events: Sequence[Quoted]) -> Quoted | None:
-    """The failure among the Events of a claim, newest first, unless a success came after it."""
+    """Return a PVC's latest ProvisioningFailed Event, unless a success followed. Pass the newest first."""
     results = (each for each in events if each.reason in ("ProvisioningFailed", "ProvisioningSucceeded"))
     last = next(results, None)
     return last if last is not None and last.reason == "ProvisioningFailed" else None

@@ -11,16 +11,16 @@ from ganger.domain.kube.wording import first_few
 
 
 class ScaleUpObstacle(NamedTuple):
-    """The reason why no node is added, and what a user does about it. Both are ganger's words."""
+    """The reason why an autoscaler adds no node, and the remedy to suggest to the user."""
 
     why: str
     remedy: str
 
 
 class ScaleUpAnswer(NamedTuple):
-    """An autoscaler's answer to a pending Pod: the nodes that are `coming`, or else the `obstacles`.
+    """An autoscaler's response to a pending Pod: the nodes that it adds, or why it adds none.
 
-    `node` is the Node that it means, if that has registered. It can be an old one. `claim` is its NodeClaim.
+    `node` is the nominated Node, new or old, if it has registered. `claim` is that Node's NodeClaim.
     """
 
     autoscaler: str
@@ -60,7 +60,7 @@ _OBSTACLES: Final = (
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
-    """Parse what Cluster Autoscaler adds for a Pod, or why not; None for an Event of another program."""
+    """Parse a Cluster Autoscaler Event into the nodes it adds or why it adds none; None for other Events."""
     if event.reason == "TriggeredScaleUp":
         groups = [
             f"{name.rpartition('/')[2]} from {now} to {then} nodes"

@@ -15,5 +15,5 @@ _OF_QUEUES: Final = frozenset({"NonPreemptibleOverQuota", "OverLimit", "QueueDoe
 
 
 def is_gated_by_queue(reasons: str) -> bool:
-    """Whether `reasons` name a Queue's quota or absence. Source: KAI, pkg/apis/scheduling/v2alpha2."""
+    """Whether KAI's reasons say that a gang's Queue is over quota or missing (scheduling/v2alpha2)."""
     return not _OF_QUEUES.isdisjoint(reasons.split(", "))

@@ -48,7 +48,7 @@ _OBSTACLES: Final = (
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
-    """Parse what Karpenter adds for a Pod, or why not.
+    """Parse a Karpenter Event about a Pod into the node that Karpenter adds, or why it adds none.
 
     None if `event` is not from Karpenter, or names only a node that exists.
     """
@@ -72,12 +72,12 @@ def is_failed_launch(kind: str, reason: str) -> bool:
 
 
 def failed_launch_answer(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
-    """Return the obstacle of a failed launch. Karpenter deletes that NodeClaim, and retries with another."""
+    """Report that the cloud had no capacity for a NodeClaim. Karpenter then retries with a new one."""
     why = f"the cloud had no capacity or quota for NodeClaim {answer.claim}"
     remedy = "allow more instance types, zones or capacity types in the NodePool, or check the cloud's quota"
     return ScaleUpAnswer(_NAME, said, obstacles=(ScaleUpObstacle(why, remedy),))
 
 
 def is_node_initializing(labels: Mapping[str, str]) -> bool:
-    """Whether a node with these labels still waits for its devices, or has its startup taints."""
+    """Whether a node's labels show that Karpenter has registered it, but not yet marked it initialized."""
     return "karpenter.sh/registered" in labels and "karpenter.sh/initialized" not in labels

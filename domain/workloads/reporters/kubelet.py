@@ -105,10 +105,11 @@ class ContainerExit(NamedTuple):
 
 
 class ContainerReport(NamedTuple):
-    """The status of a container. `waits` is its reason to wait, unless it is merely being pulled or created.
+    """The parsed status of one container of a Pod.
 
-    `failure` is the end of its last run, if that blocks it from running now. `before` is the end of the run
-    before its present state. `began` is when the present run began, in microseconds; 0 if that is not known.
+    `waits` is the waiting reason; it is empty during an ordinary pull or creation. `failure` is the exit that
+    now blocks the container, and `before` is the exit in `lastState`. `began` is the start of the current run
+    in microseconds, or 0 if unknown.
     """
 
     name: str
@@ -128,8 +129,8 @@ class ContainerReport(NamedTuple):
     def is_healthy(self, now: int) -> bool:
         """Whether the container runs or has succeeded.
 
-        After a crash it counts again once this run has outlasted the last by 10 s, or either has lasted
-        10 minutes.
+        A crashed container is healthy again once its current run is 10 s longer than its previous run, or
+        once either run has lasted 10 minutes.
         """
         if self.failure is not None:
             return self.has_crashed and self.failure.duration_us >= _LONG_RUN_US
@@ -152,7 +153,7 @@ class ContainerReport(NamedTuple):
 
 
 class MissingConfig(NamedTuple):
-    """A ConfigMap or Secret, or only a `key` of it. `name` is empty where the kubelet does not report it."""
+    """A missing ConfigMap or Secret, or a missing key in one. `name` is empty if the kubelet omits it."""
 
     kind: str
     name: str
@@ -196,7 +197,7 @@ def _parse_exit(state: Mapping[str, Any]) -> ContainerExit | None:
 def _blocking_exit(
     ended: ContainerExit | None, before: ContainerExit | None, *, backs_off: bool
 ) -> ContainerExit | None:
-    """Return the exit that blocks the container now. Code 0 counts too, if the kubelet restarts after it."""
+    """Return the exit that stops a container from running now, or None. A repeated exit 0 counts too."""
     if backs_off:
         return before or ContainerExit(-1, "", "", 0, 0)
     is_repeated = before is not None and before.code == 0
@@ -204,7 +205,7 @@ def _blocking_exit(
 
 
 def _parse_time_or_zero(text: str | None) -> int:
-    """Return 0 for an invalid time too: the rest of a status is of use without it."""
+    """Parse an RFC 3339 time into microseconds; 0 if it is absent or invalid."""
     try:
         return max(parse_rfc3339(text), 0) if text else 0
     except ValueError:
@@ -212,7 +213,7 @@ def _parse_time_or_zero(text: str | None) -> int:
 
 
 def describe_node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | None:
-    """Return what is wrong with a Node, in words that follow "it", and the condition that reports it."""
+    """Return a phrase for a Node's fault, such as "is short of disk", with its condition; else None."""
     for condition in sorted(conditions, key=lambda each: each.get("type") != "Ready"):
         kind, status, message = (condition.get(field) or "" for field in ("type", "status", "message"))
         if (kind, status) == ("Ready", "Unknown"):
@@ -239,7 +240,7 @@ def is_pod_rejected(status: Mapping[str, Any]) -> bool:
     return _REJECTIONS.fullmatch(status.get("reason") or "") is not None
 
 
-def resource_in_out_of_reason(reason: str) -> str | None:
+def parse_exhausted_resource(reason: str) -> str | None:
     """Return the resource in a rejection's reason: `cpu` for `OutOfcpu`."""
     found = _OUT_OF.fullmatch(reason)
     return found[1] if found else None
@@ -268,16 +269,19 @@ def mount_or_sandbox_failure(events: Sequence[Quoted]) -> Quoted | None:
 
 
 def unresolved_startup_warning(events: Sequence[Quoted]) -> Quoted | None:
-    """The last warning before the start, unless the kubelet got past it. `events` are newest first."""
+    """Return the latest mount, sandbox or container setup warning that the kubelet has not got past.
+
+    `events` must be newest first.
+    """
     passed = max((each.last for each in events if each.reason in (PULLED, STARTED)), default=0)
     failed = (each for each in events if each.reason in _FAILED_STEPS and each.last >= passed)
     return mount_or_sandbox_failure(events) or next(failed, None)
 
 
 def warning_after_start(events: Sequence[Quoted]) -> Quoted | None:
-    """The last warning about a container that has run.
+    """Return the latest Event about an eviction or a fatal probe failure, else the latest BackOff.
 
-    A back-off is least useful. `events` are newest first.
+    `events` must be newest first.
     """
     found = (
         each for each in events if each.reason in ("BackOff", "Evicted") or _is_fatal_probe_failure(each)
@@ -298,7 +302,7 @@ def _is_fatal_probe_failure(event: Quoted) -> bool:
 
 
 def _is_mount_timeout(event: Quoted) -> bool:
-    """Whether `event` is the summary without a cause that the kubelet repeats between other Events."""
+    """Whether an Event is the kubelet's generic "Unable to attach or mount volumes", without a cause."""
     return event.message.startswith(("Unable to attach or mount volumes", "Unable to mount volumes"))
 
 
@@ -340,7 +344,7 @@ def is_wrong_host_path(message: str) -> bool:
 
 
 def would_run_as_root(message: str) -> bool:
-    """Whether `runAsNonRoot` is set, and the user of the image is root or has no number."""
+    """Whether a kubelet message says that `runAsNonRoot` rejects the image's root or non-numeric user."""
     return message.startswith("container has runAsNonRoot")
 
 
@@ -358,7 +362,7 @@ def missing_pull_secrets(events: Sequence[Quoted]) -> list[str]:
     return found[1].split(", ") if found else []
 
 
-def is_about_network(event: Quoted) -> bool:
+def is_network_event(event: Quoted) -> bool:
     return event.reason == "NetworkNotReady" or "network" in event.message
 
 
@@ -367,29 +371,29 @@ def classify_pull_error(message: str) -> str | None:
     return next((cause for cause, words in _PULL_CAUSES if words.search(message)), None)
 
 
-def failed_pull_event(events: Sequence[Quoted], image: str) -> Quoted | None:
-    """The Event with the registry's answer, which the status of a container in back-off can lack."""
+def find_failed_pull_event(events: Sequence[Quoted], image: str) -> Quoted | None:
+    """Return the "Failed to pull image" Event for an image, which has the registry's error; else None."""
     return next((each for each in events if each.message.startswith(f'Failed to pull image "{image}"')), None)
 
 
-def ongoing_pull_event(events: Sequence[Quoted]) -> Quoted | None:
-    """The Event of a pull that has not ended. `events` are newest first."""
+def find_ongoing_pull_event(events: Sequence[Quoted]) -> Quoted | None:
+    """Return the Pulling Event of an image pull still in progress, or None. `events` are newest first."""
     steps = [each for each in events if each.reason in _PAST_SETUP]
     return steps[0] if steps and steps[0].reason == PULLING else None
 
 
-def last_start_event(events: Sequence[Quoted]) -> Quoted | None:
-    """The Event of the start of a container, unless the kubelet has gone on to the next one.
+def find_last_started_event(events: Sequence[Quoted]) -> Quoted | None:
+    """Return the latest Started Event of a Pod; None if a Pulling or Pulled Event came after it.
 
-    The kubelet writes it before it runs a postStart hook, and no status until the hook has ended.
+    The kubelet emits Started before it runs a postStart hook, but updates the status only after the hook.
     """
     pulled = max((each.last for each in events if each.reason in _PAST_SETUP), default=0)
     return next((each for each in events if each.reason == STARTED and each.last >= pulled), None)
 
 
-def failed_startup_probe(events: Sequence[Quoted]) -> Quoted | None:
+def find_startup_probe_failure(events: Sequence[Quoted]) -> Quoted | None:
     return next((each for each in events if each.message.startswith("Startup probe ")), None)
 
 
-def failed_post_start_event(events: Sequence[Quoted]) -> Quoted | None:
+def find_post_start_failure(events: Sequence[Quoted]) -> Quoted | None:
     return next((each for each in events if each.reason == "FailedPostStartHook"), None)

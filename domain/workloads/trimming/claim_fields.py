@@ -58,7 +58,7 @@ CLAIM_FIELDS: Final[Mapping[kinds.Kind, Fields]] = {
 
 
 def trim_claim_object(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the retained fields of an object of one of CLAIM_KINDS, without its type and metadata.
+    """Trim a storage or DRA object to the fields that the log stores, without its type and metadata.
 
     Its quantities are canonical, as after admission. Raises BadRequest for a value of the wrong type.
     """
@@ -70,9 +70,9 @@ def trim_claim_object(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str
 
 
 def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
-    """Move the fields that resource.k8s.io/v1beta1 (Kubernetes 1.32) has in other places than v1.
+    """Convert a DRA manifest from resource.k8s.io/v1beta1 (Kubernetes 1.32) to v1, in place.
 
-    The fields show the version, since the items of a list do not name it.
+    The old version is recognized by its fields, since the items of a list have no `apiVersion`.
     """
     spec = manifest.get("spec", {})
     if kind is kinds.RESOURCE_SLICE:
@@ -85,7 +85,7 @@ def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
 
 
 def _select_fields(value: Any, kept: Fields | FieldContent) -> Any:
-    """Return only these fields of `value`. A value of the wrong type stays, for the type check to name."""
+    """Trim a JSON value to the declared fields. Leave values of a wrong type for validation to report."""
     if isinstance(kept, FieldContent) or not isinstance(value, dict | list):
         return value
     if isinstance(value, list):

@@ -57,7 +57,7 @@ SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints
 
 
 def fields(plain: str = "", names: str = "", **others: "Fields | FieldContent") -> Fields:
-    """Declare fields to retain: `fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
+    """Declare the fields to store. Redaction leaves `plain` fields alone, and hides those in `names`."""
     return {
         **dict.fromkeys(plain.split(), FieldContent.PLAIN),
         **dict.fromkeys(names.split(), FieldContent.NAME),
@@ -66,7 +66,7 @@ def fields(plain: str = "", names: str = "", **others: "Fields | FieldContent") 
 
 
 def merged_fields(first: Fields | FieldContent, second: Fields | FieldContent) -> Any:
-    """Return the fields that either retains. Where they disagree, `second` decides."""
+    """Return the union of two declarations of stored fields. In a conflict, the second wins."""
     if isinstance(first, FieldContent) or isinstance(second, FieldContent):
         return second
     return {**first, **{name: merged_fields(first.get(name, {}), each) for name, each in second.items()}}
@@ -86,14 +86,13 @@ def _nested_fields(annotation: Any) -> Fields | None:
 
 
 class ReadKind(NamedTuple):
-    """A kind that ganger only reads, with the fields that a log stores of it besides metadata (`kept`).
+    """A kind that ganger only reads, with the fields that the log stores besides metadata (`kept`).
 
-    Only the named `annotations`, `ADMISSION_GATES` and `INFER_GANG` are stored. `kind.versions` are those
-    that were checked against the types of its project. Others are read, too. `narrow_status` leaves out of a
-    status what `kept` cannot distinguish from the rest. `if_managed` names a counter in the status that
-    changes with every Pod. It is retained only if the spec has `managedBy`, since the Pods may then be in
-    another cluster. `derive` gets the name and the JSON of an object. It returns fields that it computes from
-    fields which must not be stored.
+    Of the annotations, only `annotations`, `ADMISSION_GATES` and `INFER_GANG` are stored. `kind.versions` are
+    the verified API versions; others are read too. `narrow_status` is a function that trims the status
+    further. `if_managed` names a status counter that is stored only if the spec has `managedBy`, since the
+    Pods may then be in another cluster. `derive` computes extra fields from an object's name and JSON, to
+    summarize fields that must not be stored.
     """
 
     kind: Kind

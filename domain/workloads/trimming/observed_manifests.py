@@ -69,8 +69,8 @@ _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
 """The fold's parser for each kind that is not among CLAIM_KINDS."""
 
 
-def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
-    """Read an object as the fold will. Raises what that raises if it cannot."""
+def validate_parsable(kind: Kind, key: str, body: msgspec.Raw) -> None:
+    """Check that an object can be parsed when the log is replayed. Raise the parser's error if not."""
     if kind in CLAIM_KINDS:
         objects = VolumeObjects() if kind in VOLUME_KINDS else DeviceObjects()
         objects.put(kind.name, key, msgspec.json.decode(body))
@@ -79,14 +79,14 @@ def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
 
 
 def decode_as(source: Source, form: type[Any]) -> Any:
-    """`source` as `form`. Raises msgspec.ValidationError, which names the field that is wrong."""
+    """Decode JSON or a dict into the given type. Raise msgspec.ValidationError that names the bad field."""
     if isinstance(source, dict):
         return msgspec.convert(decode_without_nulls(source), form)
     return msgspec.json.decode(source, type=form)
 
 
 def trimmed_manifest(kind: Kind, metadata: TrimmedMetadata, body: dict[str, Any]) -> msgspec.Raw:
-    """Trim an object of a kind that has no class of its own here. No such kind has a Pod template."""
+    """Return the trimmed JSON of an object whose kind has no Trimmed struct and no Pod template."""
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
     if kind in CLAIM_KINDS:
         upgrade_to_v1(kind, body)
@@ -108,7 +108,10 @@ def convert_api_version(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.
 
 
 def slice_without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
-    """Key, uid and manifest of a ResourceSlice that is not understood. Its pool stays complete with it."""
+    """Return the key, the uid and the manifest of an unparsable ResourceSlice, with its devices removed.
+
+    Storing the empty slice lets its pool still count as complete.
+    """
     metadata, manifest = decode_as(source, TrimmedObject).metadata, decode_without_nulls(source)
     metadata.annotations = {NOT_UNDERSTOOD: "true"}
     for field in ("devices", "sharedCounters"):
@@ -117,7 +120,7 @@ def slice_without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
 
 
 def user_written_fields(source: Source) -> dict[str, Any]:
-    """Return what the authors of an object wrote: not its type, its status, nor what each write changes."""
+    """Return a manifest without its type, status, server bookkeeping and ganger's own annotations."""
     manifest = decode_without_nulls(source)
     metadata = manifest["metadata"]
     for field in ("apiVersion", "kind", "status"):
@@ -147,7 +150,7 @@ def conditions_in(manifest: dict[str, Any]) -> list[TrimmedCondition]:
 
 
 def best_effort_object_key(source: Source) -> str:
-    """The key of an object that may not be readable, as far as it has one and an index takes it."""
+    """Return `namespace/name` of a possibly malformed object, safe for a database index; else empty."""
     try:
         metadata = decode_as(source, _Named).metadata
     except (msgspec.DecodeError, RecursionError, UnicodeError):

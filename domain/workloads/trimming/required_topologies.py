@@ -26,14 +26,14 @@ _LABEL_KEY: Final = re.compile(r"([a-z0-9][-a-z0-9.]{0,252}/)?[A-Za-z0-9][-A-Za-
 
 
 class TopologyRequirement(NamedTuple):
-    """`field` requires one domain of the node `label`. Without a label, it requires what ganger cannot do."""
+    """A demand that a gang run in one domain of a node label. An empty `label` marks an unsupported one."""
 
     field: str
     label: str = ""
 
 
 class GangTopology(NamedTuple):
-    """The result for a gang: the node `label` of its domain, or the text of a `refusal`."""
+    """The node label that defines a gang's topology domain, or the reason why the gang is refused."""
 
     label: str | None = None
     refusal: str = ""
@@ -42,7 +42,7 @@ class GangTopology(NamedTuple):
 def pod_topology_requirements(
     annotations: Mapping[str, str], labels: Mapping[str, str], selector: Mapping[str, str]
 ) -> Iterator[TopologyRequirement]:
-    """Yield the topologies that a Pod requires, except those that Kueue has put into its node `selector`.
+    """Yield a Pod's required topologies, except those that Kueue already enforces by its nodeSelector.
 
     Kueue selects by all levels of its Topology, or by the hostname alone if that is the lowest.
     """
@@ -69,7 +69,7 @@ def _parse_requirement(annotation: str, value: str) -> TopologyRequirement:
 
 
 def resolve_gang_topology(required: Iterable[TopologyRequirement], own_label: str | None) -> GangTopology:
-    """Combine all that is `required` of a gang. `own_label` is the label that its group has already."""
+    """Merge a gang's topology requirements and its group's `own_label` into one node label, or refuse."""
     requirements = sorted(set(required))
     for each in requirements:
         if not each.label:

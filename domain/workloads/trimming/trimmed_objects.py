@@ -72,7 +72,7 @@ class Trimmed(msgspec.Struct, rename="camel", omit_defaults=True, kw_only=True, 
 
 
 def _serialized_default(value: str) -> Any:
-    """A default that is written, too: API servers leave out what all items of a list have in common."""
+    """Return a field default that msgspec still encodes, for `kind` and `apiVersion` of list items."""
     return msgspec.field(default_factory=lambda: value)
 
 
@@ -85,7 +85,7 @@ class TrimmedOwner(Trimmed, kw_only=True):
 
 
 class TrimmedMetadata(Trimmed, kw_only=True):
-    """The metadata of any object. In files that were tidied up, the name stands for a missing uid."""
+    """The stored metadata of any object. A missing uid defaults to `namespace/name`."""
 
     annotations: dict[str, str] | None = None
     creation_timestamp: str | None = None
@@ -112,7 +112,7 @@ class TrimmedMetadata(Trimmed, kw_only=True):
 
     @property
     def opts_out_of_gang(self) -> bool:
-        """Whether its user wants no gang to be inferred from a Workload."""
+        """Whether an annotation on the object tells ganger not to infer a gang from its Workload."""
         return (self.annotations or {}).get(INFER_GANG) == "false"
 
 
@@ -140,7 +140,7 @@ class TrimmedPort(Trimmed):
 
 
 class TrimmedContainer(Trimmed):
-    """A container, without what it runs."""
+    """A container spec without its command, arguments and environment."""
 
     image: str | None = None
     name: str | None = None
@@ -169,7 +169,7 @@ class TrimmedClaimTemplate(Trimmed):
 
 
 class TrimmedEphemeral(Trimmed):
-    """A volume for which a claim is made. In a fork, ganger makes that claim."""
+    """A generic ephemeral volume. In a simulated copy of a cluster, ganger creates its PVC."""
 
     volume_claim_template: TrimmedClaimTemplate | None = None
 
@@ -188,7 +188,7 @@ class TrimmedDisk(Trimmed):
 
 
 class TrimmedVolume(Trimmed):
-    """A volume, if a claim or a disk is behind it; of others only the name is read."""
+    """A Pod's volume. Its source is stored only if it is a PVC, an ephemeral volume or an inline disk."""
 
     aws_elastic_block_store: TrimmedDisk | None = None
     ephemeral: TrimmedEphemeral | None = None
@@ -243,7 +243,7 @@ class TrimmedPodSpec(Trimmed):
 
 
 class TrimmedExtraResources(Trimmed):
-    """The node resources that devices use for a container or, without its name, for the whole Pod."""
+    """The node resources that devices use for one container, or for the Pod if no container is named."""
 
     container_name: str = ""
     requests: dict[str, Quantity] | None = None
@@ -270,7 +270,7 @@ class TrimmedPod(Trimmed, kw_only=True):
     status: TrimmedPodStatus = msgspec.field(default_factory=TrimmedPodStatus)
 
     def __post_init__(self) -> None:
-        """Default each missing request to its limit: a Pod in a file may not have met an API server."""
+        """Default each missing request to its limit, as an API server would for a Pod from a file."""
         for container in (*(self.spec.containers or ()), *(self.spec.init_containers or ())):
             if (stated := container.resources) is not None and stated.limits:
                 stated.requests = stated.limits | (stated.requests or {})
@@ -377,13 +377,13 @@ class TrimmedEvent(Trimmed, kw_only=True):
 
 
 class TrimmedObject(Trimmed):
-    """An object of another kind, of which only the metadata is trimmed."""
+    """An object of any kind, of which only the metadata is decoded."""
 
     metadata: TrimmedMetadata
 
 
 def to_plain_json(value: Any) -> Any:
-    """`value` without null fields, and with numbers that JSON has: as an API server would send it."""
+    """Return a copy of a value without null fields, and with each Decimal as an int or a string."""
     if isinstance(value, dict):
         return {key: to_plain_json(each) for key, each in value.items() if each is not None}
     if isinstance(value, list):

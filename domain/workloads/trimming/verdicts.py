@@ -22,10 +22,10 @@ GATED: Final = "SchedulingGated"
 
 
 class ReportedVerdict(NamedTuple):
-    """A report of `scheduler`. `since` is in microseconds, and None if the scheduler gives no time.
+    """A scheduler's report on a Pod or a group, from a status condition or a Kubernetes Event.
 
-    `condition` is the type of the condition, or one of those above. `attempts` is how often it has reported
-    this, 0 where that is not known, and `last` when it did last.
+    `condition` is the condition's type, or EVENT, ADMITTED or SCHEDULED. `attempts` counts the reports, and
+    is 0 if unknown. `since` and `last` are the times of the first and last report in microseconds, or None.
     """
 
     condition: str
@@ -65,7 +65,7 @@ def verdict_from_condition(condition: TrimmedCondition, scheduler: str) -> Repor
 
 
 def refusal_from_event(event: TrimmedEvent, condition: str, scheduler: str) -> ReportedVerdict:
-    """The refusal in a Kubernetes Event, which stands for `condition`."""
+    """Convert a Kubernetes Event into a verdict that the given condition is False."""
     since, last = (
         None if time is None else parse_rfc3339(time) for time in (event.first_time, event.last_time)
     )
@@ -75,7 +75,7 @@ def refusal_from_event(event: TrimmedEvent, condition: str, scheduler: str) -> R
 
 
 def repeat_count_verdict(event: TrimmedEvent, condition: str, scheduler: str) -> ReportedVerdict | None:
-    """Return a verdict without a message that counts the repeats of `event`; None if there are none."""
+    """Return a verdict that only records how often an Event recurred; None if it occurred just once."""
     return (
         None
         if event.occurrence_count < 2
@@ -84,10 +84,9 @@ def repeat_count_verdict(event: TrimmedEvent, condition: str, scheduler: str) ->
 
 
 def kube_scheduler_event_verdict(event: TrimmedEvent) -> ReportedVerdict | None:
-    """Return what an Event of a kube-scheduler adds to the conditions of a Pod; None if nothing.
+    """Return a verdict for a Pod's Preempted or repeated FailedScheduling Event; else None.
 
-    A condition does not change when a Pod is refused again; the Event counts. Only the Event of a preempted
-    Pod names the one that takes its place.
+    Only these Events name the preemptor and count the attempts. The Pod's conditions do not.
     """
     if event.subject_ref.kind == "Pod" and event.reason == "Preempted":
         return refusal_from_event(event, EVENT, event.reporter)._replace(status="True")

@@ -8,7 +8,7 @@ from ganger.domain.admission.api_types.structs import Struct
 
 
 class CommonSpec(Struct):
-    """The fields that the specs of all these kinds have. Go has no such struct."""
+    """The spec fields shared by Deployment, ReplicaSet, StatefulSet and DaemonSet."""
 
     selector: LabelSelector | None = None
     template: PodTemplateSpec | None = None

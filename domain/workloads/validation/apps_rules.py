@@ -52,7 +52,7 @@ def _common_spec_faults(spec: apps.CommonSpec, claimed: Collection[str] = ()) ->
 
 
 def replica_template_faults(path: str, pod: Pod, claimed: Collection[str]) -> Faults:
-    """Yield the errors in the template at `path`, whose Pods must run until they are deleted."""
+    """Yield the validation errors in a long-running Pod template, such as that of a Deployment."""
     at = f"{path}.spec.restartPolicy"
     yield from (each for each in template_faults(path, pod, claimed) if each.field != at)
     yield from enum_faults(at, pod.ensured_spec.restart_policy, ("Always",))

@@ -29,7 +29,7 @@ _LONGEST_CRON_JOB_NAME: Final = 52
 
 
 def job_faults(job: BatchJob) -> Faults:
-    """Yield the errors of a new Job. A generated selector may have any uid, as in `kubectl get` output."""
+    """Yield the validation errors of a new Job. A selector copied from `kubectl get` output is valid."""
     spec, name = job.spec or JobSpec(), job.meta.name or ""
     pod = pod_from_template(spec.template)
     yield from job_spec_faults("spec", spec, pod)
@@ -72,7 +72,7 @@ def cron_job_faults(cron_job: CronJob) -> Faults:
 
 
 def cron_time_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Faults:
-    """Yield the error of a time zone in the schedule of a valid object, unless `old` has one, too."""
+    """Yield an error if a CronJob's schedule newly uses TZ, or uses it together with `timeZone`."""
     schedule, before = (str((each.get("spec") or {}).get("schedule")) for each in (new, old))
     if "TZ" in schedule and ("TZ" not in before or new["spec"].get("timeZone")):
         yield faults.invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ: set spec.timeZone instead")

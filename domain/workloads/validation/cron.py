@@ -36,7 +36,7 @@ class CronSchedule(NamedTuple):
 
 
 def parse_cron_schedule(text: str) -> CronSchedule:
-    """Parse `text`. Raises ValueError with the rule that it breaks."""
+    """Parse a cron expression, such as `0 3 * * *` or `@daily`. Raises ValueError if it is invalid."""
     if text.startswith(_EVERY) and (nanos := parse_duration_nanos(text.removeprefix(_EVERY))) is not None:
         return CronSchedule(every_s=max(nanos // 10**9, 1))
     if len(fields := _MACROS.get(text, text).split()) != len(_FIELDS):

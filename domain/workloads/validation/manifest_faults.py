@@ -81,7 +81,7 @@ _CLAIM_NAME: Final = re.compile(r"\.volumeClaim\w+\[.*\.metadata\.name$")
 
 
 class _WrittenTemplate(NamedTuple):
-    """A Pod template or, if `is_of_job`, a Job template, with its `path` in a manifest."""
+    """A Pod template or a Job template as written in a manifest, with its field path there."""
 
     path: FieldPath
     fields: Any
@@ -89,9 +89,9 @@ class _WrittenTemplate(NamedTuple):
 
 
 def manifest_faults(manifest: Mapping[str, Any], readers: _Readers, *, is_accepted: bool = False) -> Faults:
-    """Yield the errors of a Pod, a job or an object with its templates, and of the objects that it wraps.
+    """Yield the validation errors of a Pod, job or job template manifest, and of objects embedded in it.
 
-    If it `is_accepted` by an API server, an unknown field is no error.
+    Unknown fields are not errors if an API server has already accepted the manifest (`is_accepted`).
     """
     kind = qualified_kind(manifest)
     if kind not in _BUILT_IN and _find_declared_fields_of_kind(kind, readers) is None:
@@ -120,7 +120,7 @@ def is_built_in_kind(manifest: Mapping[str, Any]) -> bool:
 
 
 def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
-    """Yield a clause for each part of a job that was not refused, and that may still be a mistake."""
+    """Yield a warning phrase for each likely mistake in a job manifest that passed validation."""
     if is_built_in_kind(manifest):
         return
     for fault, is_certain in _faults_with_is_certain_flag(manifest, readers):
@@ -136,7 +136,7 @@ def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -
 
 
 def unknown_field_warnings(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
-    """Yield a warning for each unknown field of a job that was not refused."""
+    """Yield a warning for each unknown field in a custom job manifest that passed validation."""
     if qualified_kind(manifest) in readers and not is_built_in_kind(manifest):
         unknown = (
             fault.field
@@ -177,7 +177,7 @@ def _faults_with_is_certain_flag(
 
 
 def _find_declared_fields_of_kind(kind: str, readers: _Readers) -> Fields | None:
-    """Return the declared fields of a kind of job, or of a kind that a job takes its templates from."""
+    """Return the fields that ganger reads of a job kind or a template kind; None for any other kind."""
     declared = (one for each in readers.values() for one in (each.declared, *each.named_kinds))
     return next((each.kept for each in declared if each.name == kind), None)
 
@@ -187,7 +187,7 @@ def _is_unknown_field(fault: FieldError) -> bool:
 
 
 def _is_misplaced_limit_or_request(manifest: Mapping[str, Any], fault: FieldError) -> bool:
-    """Return whether an unknown field is `limits` or `requests`, contains them, or stands in their place."""
+    """Return whether an unknown-field error looks like misplaced resource `limits` or `requests`."""
     paths = (f"{path}." for path, *_ in walk_leaf_values(manifest))
     below = (path for path in paths if path.startswith((f"{fault.field}.", f"{fault.field}[")))
     return _is_unknown_field(fault) and any(map(_RESOURCE_PATH.search, below))
@@ -293,7 +293,7 @@ def _built_in_kind_faults(manifest: Mapping[str, Any]) -> Faults:
 
 
 def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
-    """Return the wrong types in `value`, else its unknown fields and what `check` finds."""
+    """Parse and validate a value; return its type errors, or else its unknown fields and other errors."""
     try:
         made = struct.read(value)
     except WrongTypes as wrong:
@@ -310,7 +310,7 @@ def _wrong_type_fault(manifest: Any, fault: TypeFault) -> FieldError:
 
 
 def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:
-    """Yield the errors in quantities that no struct has read. Argo fills in those with braces itself."""
+    """Yield an error for each invalid resource quantity in the raw manifest, skipping Argo's `{{…}}`."""
     for path, _, field, value in walk_leaf_values(manifest, ("annotations", "managedFields", "status")):
         if value is not None and _QUANTITY.search(path) and "{{" not in (text := str(value).strip()):
             try:

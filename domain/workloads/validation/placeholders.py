@@ -48,7 +48,7 @@ def placeholder_faults(manifest: Mapping[str, Any]) -> Faults:
 def walk_leaf_values(
     manifest: Mapping[str, Any], free: Container[str] = _FREE_TEXT_FIELDS
 ) -> Iterator[tuple[str, str, str, object]]:
-    """Yield the path, parent name, field name and value of each scalar outside the `free` fields."""
+    """Yield (path, parent name, field name, value) for each scalar, skipping free-text fields."""
     waiting: list[tuple[str, str, str, object]] = [("", "", "", manifest)]
     while waiting:
         path, parent, field, value = waiting.pop()

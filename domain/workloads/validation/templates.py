@@ -30,13 +30,13 @@ def pod_from_template(template: PodTemplateSpec | None) -> Pod:
 
 
 def template_faults(path: str, pod: Pod, claimed: Collection[str] = ()) -> Faults:
-    """Yield the errors of the Pod template at `path`. Its controller adds the `claimed` volumes."""
+    """Yield a Pod template's validation errors. `claimed` names the volumes that its controller adds."""
     for fault in (*pod_faults(pod), *non_scheduling_field_faults(pod.ensured_spec, claimed)):
         yield replace(fault, field=f"{path}.{fault.field}")
 
 
 def non_scheduling_field_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
-    """Yield the common errors in the fields of a Pod that no scheduler reads."""
+    """Yield common validation errors in Pod fields unrelated to scheduling, such as `env` and mounts."""
     volumes = {*claimed, *(volume.name or "" for volume in spec.volumes or ())}
     for path, container in containers_with_paths(spec):
         yield from _container_faults(path, container, volumes)

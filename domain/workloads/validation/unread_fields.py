@@ -28,7 +28,7 @@ def unknown_resource_fields(manifest: Mapping[str, Any], kept: Fields) -> Iterat
 def _walk_undeclared_fields(
     value: Any, declared: Fields | FieldContent | None, path: FieldPath
 ) -> Iterator[tuple[FieldPath, Fields, list[str]]]:
-    """Yield each undeclared field: its path, the declared fields at its level, and those not set."""
+    """Yield each field that the schema lacks: its path, its declared siblings, and which are unset."""
     if isinstance(value, list):
         for index, item in enumerate(value):
             yield from _walk_undeclared_fields(item, declared, (*path, index))

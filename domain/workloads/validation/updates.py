@@ -120,7 +120,7 @@ def _immutable_field_error(path: str, value: Any) -> FieldError:
 
 
 def _normalized_template(spec: Json) -> dict[str, Any] | None:
-    """The template with defaults, and without what is empty. None if it has no containers or wrong types."""
+    """Return the Pod template with defaults and no empty values; None if mistyped or without containers."""
     try:
         pod = pod_from_template(PodTemplateSpec.read(spec.get("template")))
     except WrongTypes:
@@ -162,7 +162,7 @@ def _container_resources(template: Json) -> list[Any]:
 
 
 def _changed_paths_and_values(path: str, new: Any, old: Any, *, stated: bool) -> Iterator[tuple[str, Any]]:
-    """Yield the path and new value of each change. With `stated`, fields absent from `new` are ignored."""
+    """Yield the path and new value of each changed field. If `stated`, removed fields are ignored."""
     if isinstance(new, dict) and isinstance(old, dict):
         for field in sorted(new if stated else {*new, *old}):
             if field != "requests" or new.get("limits") == old.get("limits"):  # else they follow the limits

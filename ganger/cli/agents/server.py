@@ -28,7 +28,7 @@ _MAX_ERROR_CHARS: Final = 1500
 
 
 class AgentServer(MCPServer):
-    """Serves `tools`. The SDK alone would hide the text of our errors, and ignore an unknown argument."""
+    """The MCP server. Unlike the plain SDK, it shows our error messages and rejects unknown arguments."""
 
     def __init__(self, tools: Tools) -> None:
         super().__init__("ganger", instructions=_INSTRUCTIONS, version=VERSION, log_level="WARNING")

@@ -16,7 +16,7 @@ from ganger.worker.clocks import wall_us
 
 
 class ToolCallContext(NamedTuple):
-    """The backend that answers one tool call, the age of its data, and the `notes` so far."""
+    """The context of one MCP tool call: the query backend, the age of its data, and notes for the result."""
 
     questions: Questions
     age: SourceAge | None
@@ -24,14 +24,14 @@ class ToolCallContext(NamedTuple):
 
     @property
     def has_no_history(self) -> bool:
-        """Whether the source is known to be a list, which has no past."""
+        """Whether the data is known to be a single snapshot of the cluster, without history."""
         return isinstance(self.questions, LocalQuestions) and is_snapshot_without_history(
             self.questions.cluster.state
         )
 
 
 class ServedSource(CachedSource):
-    """The cluster data of an MCP server. A live cluster is listed on demand, other sources at once."""
+    """The MCP server's data source. A live cluster is read on demand, any other source at startup."""
 
     def __init__(
         self, settings: Settings, server: str | None, steady_s: Callable[[], float] = time.monotonic
@@ -46,7 +46,10 @@ class ServedSource(CachedSource):
             yield ToolCallContext(questions, self._data_freshness(questions), notes)
 
     def _data_freshness(self, questions: Questions) -> SourceAge | None:
-        """Return the time and age of the data (a record: its last heartbeat); None for a server."""
+        """Return the timestamp and age of the cluster data; None if it comes from a ganger server.
+
+        For a recording, the timestamp is the recorder's last heartbeat.
+        """
         if not isinstance(questions, LocalQuestions):
             return None
         log, at = questions.cluster.log, questions.cluster.clock.now()

@@ -76,7 +76,7 @@ MaxKb = Annotated[int, Field(ge=DEFAULT_MAX_KB, le=512, description="The size li
 
 
 class _InnerLimits(NamedTuple):
-    """The limits for each list within an entry, for each text, and for fields that cannot be cut."""
+    """Truncation limits in a tool result: items per nested list, bytes per text and per indivisible field."""
 
     entries: int
     text_bytes: int
@@ -91,7 +91,7 @@ def to_compact_json(value: object) -> str:
 
 
 def truncate_to_fit(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
-    """`answer` with as many entries of each list as fit. The entries are cut further until a few do."""
+    """Shorten the lists in a tool result to fit `most_bytes`. If too few items fit, shorten those too."""
     if _json_size_in_bytes(whole := _add_truncation_note(answer, Counter(), next_page)) <= most_bytes:
         return whole
     sizes = range(1, max(len(each) for each in (*answer.values(), [0]) if isinstance(each, list)) + 1)
@@ -128,7 +128,7 @@ def _add_truncation_note(answer: Answer, left_out: Counter[str], next_page: Next
 
 
 class _Truncator:
-    """Copies values within `limits`, and counts by field what is `left_out`."""
+    """Truncates the lists and texts of a tool result, and counts per field how much it left out."""
 
     def __init__(self, limits: _InnerLimits) -> None:
         self.left_out: Counter[str] = Counter()
@@ -291,7 +291,7 @@ class Tools:
                 if manifests
                 else None
             )
-            if name and not _is_in_manifests(target, pasted or ()):
+            if name and not _is_name_in_manifests(target, pasted or ()):
                 with resolve_job_name(call.questions, target, at) as found_as:
                     about, _ = call.questions.why(found_as, at=at, level=0, deadline=0)
             home = (about and about.object.namespace) or target.namespace
@@ -346,7 +346,10 @@ def _build_tool_result(
     max_kb: int,
     next_page: NextPage = lambda _: "",
 ) -> CallToolResult:
-    """Validate `fields` as `model`, and truncate to `max_kb`. Newest notes first: the last may be cut."""
+    """Build an MCP tool result from `fields`, validated by `model` and truncated to `max_kb`.
+
+    The newest notes come first, since truncation drops the last ones.
+    """
     notes = [*fields.get("notes", ()), *reversed(call.notes)]
     whole = model.model_validate({**fields, "source": call.age, "notes": notes})
     data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
@@ -363,9 +366,9 @@ def _make_next_offset_hint(offset: int, total: int) -> NextPage:
 def _filter_jobs_by_name(
     questions: Questions, target: NameQuery, at: str | None, jobs: Sequence[UnstartedJob]
 ) -> list[UnstartedJob]:
-    """Those of `jobs` with `target` in their name, or else the one that it means.
+    """Return the jobs whose `kind/name` contains the query, or else the job that the query resolves to.
 
-    Raises as `resolve_job_name`.
+    Raises the errors of `resolve_job_name`.
     """
     text = "/".join(target.words).lower()
     if found := [each for each in jobs if text in f"{each.job.kind.lower()}/{each.job.name}"]:
@@ -376,7 +379,10 @@ def _filter_jobs_by_name(
 
 
 def _filter_queues(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:
-    """The queues around the one with `name`, of those that `namespace` uses. Raises CannotDo."""
+    """Filter the queues to those that a namespace uses, and to a named one with those above and below it.
+
+    Raises CannotDo if no queue has that name.
+    """
     if namespace:
         own = f"Namespace/{namespace}"
         listing = filter_listing(
@@ -390,6 +396,6 @@ def _filter_queues(listing: QuotaListing, name: str | None, namespace: str | Non
         raise CannotDo(". ".join((str(error), *hints))) from error
 
 
-def _is_in_manifests(target: NameQuery, manifests: Iterable[Mapping[str, Any]]) -> bool:
+def _is_name_in_manifests(target: NameQuery, manifests: Iterable[Mapping[str, Any]]) -> bool:
     name, metadata = split_name(target.words).name, (each.get("metadata") for each in manifests)
     return any(isinstance(each, dict) and each.get("name") == name for each in metadata)

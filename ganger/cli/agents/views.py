@@ -21,9 +21,9 @@ from ganger.why.answer.headline import (
     headline_of,
     no_remedy_message,
     remedies_of,
-    unquoted_warnings,
     untried_remedies_text,
     waits_or_may_not_run,
+    warnings_not_yet_shown,
 )
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
@@ -45,7 +45,9 @@ def why_result_fields(told: Explanation) -> Fields:
         "summary": headline_of(told).line + counts,
         "warnings": [
             {**asdict(each), "quoted": True, "about": about}
-            for about, each in unquoted_warnings(told, (each.said for each in told.findings if each.said))
+            for about, each in warnings_not_yet_shown(
+                told, (each.said for each in told.findings if each.said)
+            )
         ],
         "would_help": remedies_of(told),
         "holders": told.holders[:_MAX_CAPACITY_USERS],
@@ -87,7 +89,10 @@ def quota_queue_fields(queue: QuotaQueue) -> Fields:
 
 
 def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
-    """Convert a what-if to result fields. `about` explains the job of interest without the change."""
+    """Convert a what-if simulation to the fields of the MCP tool's result.
+
+    `about` is the explanation, before the change, of the job that the agent asked about.
+    """
     messages = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
     affected = []
     for job in effects_on_other_jobs(found).jobs:

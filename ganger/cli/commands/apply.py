@@ -55,7 +55,7 @@ def command(
 def _apply_manifests(
     settings: Settings, manifests: Manifests, *, namespace: str | None, dry_run: bool
 ) -> list[RequestResult]:
-    """Apply `manifests` as one batch. Raises CannotDo, with the place of the one that is refused."""
+    """Apply the manifests as one batch. Raises CannotDo with the file location of a rejected manifest."""
     from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
 
     opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)

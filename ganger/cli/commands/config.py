@@ -103,7 +103,7 @@ def _configure_in_store(
 def _configure_remotely(
     server: str, settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
-    """Set the configuration on a server; return its change and warnings. Raises FromServer."""
+    """Set a server's configuration; return `configured` or `unchanged`, and warnings. Raises FromServer."""
     from ganger.cli.source.client import Client
 
     client = Client(server, settings.cluster)

@@ -8,7 +8,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import print_note
 from ganger.cli.manifest_files import add_location_to_errors, read_manifests
-from ganger.cli.named_objects import require_existing
+from ganger.cli.named_objects import require_objects_exist
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.objects import RequestResult
 from ganger.cli.targets import NamedObject, parse_targets
@@ -87,10 +87,10 @@ def _targets_to_delete(
         return targets
     manifests = read_manifests(files, recursive=recursive)
     with add_location_to_errors(manifests):
-        return [target_in_manifest(manifest, namespace) for manifest in manifests]
+        return [object_named_by_manifest(manifest, namespace) for manifest in manifests]
 
 
-def target_in_manifest(manifest: Mapping[str, Any], namespace: str) -> NamedObject:
+def object_named_by_manifest(manifest: Mapping[str, Any], namespace: str) -> NamedObject:
     """Return the object that a manifest names. Raises BadRequest if it has no name or kind."""
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
@@ -113,6 +113,6 @@ def _delete_from_store(
             targets = [
                 target for target in targets if cluster.get_object(target.kind, target.key) is not None
             ]
-        keys = require_existing(cluster, targets)
+        keys = require_objects_exist(cluster, targets)
         outcomes = cluster.delete(keys, grace=grace, dry_run=dry_run)
     return [RequestResult(each.kind, each.key.rpartition("/")[2], each.change) for each in outcomes]

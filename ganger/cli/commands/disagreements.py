@@ -75,7 +75,7 @@ def command(
             for each in listing.items
         )
         print("\n\n".join(map("\n".join, told)))
-    _note_omissions_and_hints(listing, output)
+    _print_omissions_and_hints(listing, output)
     if listing.items:
         raise click.exceptions.Exit(1)
 
@@ -104,7 +104,7 @@ def _format_as_yaml_list(disagreement: "SchedulerDisagreement") -> str:
     )
 
 
-def _note_omissions_and_hints(listing: "DisagreementList", output: str | None) -> None:
+def _print_omissions_and_hints(listing: "DisagreementList", output: str | None) -> None:
     if not listing.items:
         print_note("No disagreements.")
     elif output is None:

@@ -72,7 +72,7 @@ _OPTIONS = (
 
 
 def recording_options(command: Command) -> Command:
-    """Add the options that `run_recorder_until_signal` takes, except `--context` and `--kubeconfig`."""
+    """Add the options shared by `ganger record` and `ganger schedule`, except the kubeconfig ones."""
     command = serve_options(command)
     for option in reversed(_OPTIONS):
         command = option(command)
@@ -94,7 +94,10 @@ def run_recorder_until_signal(
     serves: bool,
     serving: ServerOptions,
 ) -> None:
-    """Run the recorder or scheduler that `begin` creates, until a signal. `doing` names the activity."""
+    """Run a recorder or scheduler against a live cluster until a signal stops it.
+
+    The callback `begin` creates it; the callback `doing` returns the first words of the startup note.
+    """
     if not serves:
         _reject_options_needing_serve()
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
@@ -105,7 +108,7 @@ def run_recorder_until_signal(
     with Shutdown() as ending, print_logs_as_notes("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import (
-            open_server_runner,
+            prepare_http_server,
             run_recorder_thread,
             serve_metrics,
             serve_until_shutdown,
@@ -117,7 +120,7 @@ def run_recorder_until_signal(
 
         use_one_malloc_arena()
         with (
-            open_server_runner(settings, serving) if serves else nullcontext() as serve,
+            prepare_http_server(settings, serving) if serves else nullcontext() as serve,
             closing(
                 ApiClient(resolve_cluster_access(context, kubeconfig, overrides=settings.overrides))
             ) as client,

@@ -73,11 +73,11 @@ def command(
                     print(escape_to_one_line(f"{kind.singular}/{shown['metadata']['name']}"))
             else:
                 _print_manifests(
-                    [shown for _, shown in selected], output, one=_targets_one_named_object(targets)
+                    [shown for _, shown in selected], output, one=_is_single_named_object(targets)
                 )
             nothing = output == "name" and not selected
         if nothing:
-            _note_nothing_found(objects, targets, place, selector)
+            _print_no_resources_found(objects, targets, place, selector)
 
 
 def _select_objects(
@@ -91,7 +91,7 @@ def _select_objects(
     ]
 
 
-def _targets_one_named_object(targets: Sequence[NamedObject]) -> bool:
+def _is_single_named_object(targets: Sequence[NamedObject]) -> bool:
     return len(targets) == 1 and bool(targets[0].name)
 
 
@@ -149,7 +149,7 @@ def _print_table_fitted_to_screen(table: Sequence[Sequence[str]], *, wide: bool)
     print_table(headers, rows, align=sides, spare=spare)
 
 
-def _note_nothing_found(
+def _print_no_resources_found(
     objects: Objects, targets: Sequence[NamedObject], namespace: str | None, selector: LabelSelector
 ) -> None:
     kinds = [kind for kind, _, _ in targets if kind.namespaced]

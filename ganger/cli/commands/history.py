@@ -84,9 +84,9 @@ def command(
 def _filter_by_position(
     entries: Iterable[HistoryEntry], since: str | None, until: str | None
 ) -> Iterable[HistoryEntry]:
-    """Return the `entries` from `since` up to `until`, if these are positions.
+    """Drop the entries outside the range, if `since` or `until` is a log position and not a time.
 
-    They are selected by time before, but several events can have the same time.
+    The earlier filter by time is not exact, because several events can share a timestamp.
     """
     if since is not None and since.isdecimal():
         entries = dropwhile(lambda entry: entry.position < int(since), entries)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, BinaryIO
 import click
 
 from ganger.cli import options
-from ganger.cli.archives import first_line_of, import_exported_log, require_empty_stream
+from ganger.cli.archives import first_line_of, import_exported_log, require_empty_cluster_log
 from ganger.cli.atomic_write import write_atomically
 from ganger.cli.console import print_note, progress_bar
 from ganger.cli.errors import CannotDo
@@ -158,7 +158,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.domain.kube.wording import count_noun
     from ganger.history.times.written_times import AGE
     from ganger.replay.exporting import retention
-    from ganger.worker.clocks import SystemClock, earliest_now
+    from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
     with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
@@ -169,7 +169,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         at = moment.now
         if AGE.fullmatch(before):  # it counts from today, also if a wrong clock has dated the log later
             log.store.clock_skew.raise_if_skewed(clock.wall, clock.steady)
-            at -= clock.now() - earliest_now(clock)
+            at -= clock.now() - now_ignoring_forward_jumps(clock)
         until = moment.position - 1 if before.isdecimal() else log.position_at(at - 1)
         base, removed, carried = retention.prune(
             cluster, until, dry_run=dry_run, progress=lambda done: bar(done, until)
@@ -181,14 +181,17 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
 
 
 def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
-    """Import what was observed of a cluster. `paths` maps each file to the path of its content."""
+    """Import saved kubectl output, watches or audit logs as a new cluster; return its log's head.
+
+    `paths` maps each file name that the user gave to a path where its content can be read.
+    """
     from ganger.cli.archives import display_name_of
     from ganger.cli.observing import has_source_with_history, missing_data_notes, print_read_summary
     from ganger.sources.reading.files import ReadTally, open_file_source
     from ganger.sources.reading.write_observations import write_sources_to_log
     from ganger.worker.clocks import VirtualClock
 
-    require_empty_stream(settings)
+    require_empty_cluster_log(settings)
     tally, clock = ReadTally(declarations=settings.declarations or ()), VirtualClock(0)
     with ExitStack() as opened_files, create_cluster_atomically(settings, clock) as cluster:
         sources = [
@@ -220,7 +223,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
 
 
 def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
-    """Return the positions (after, up to) to export, in whole batches; 0 and None mean no limit."""
+    """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
     from ganger.replay.exporting.log_window import align_range_to_batches
 
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
@@ -236,10 +239,10 @@ def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None
 def _export_range(
     cluster: "Cluster", file: Path | None, begin: int, end: int | None, codebook: "Codebook | None"
 ) -> LogHead:
-    """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
+    """Export a range of log positions, redacted if there is a `codebook`; return the export's head."""
     from tempfile import TemporaryFile
 
-    from ganger.replay.exporting.log_window import build_window_beginning, older_event_positions_needed
+    from ganger.replay.exporting.log_window import build_start_with_older_events, older_event_positions_needed
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
@@ -249,7 +252,7 @@ def _export_range(
             bar(done, cluster.state.position)
 
         if codebook is None:
-            beginning = build_window_beginning(cluster, begin)
+            beginning = build_start_with_older_events(cluster, begin)
             return export_log(cluster.log, out, beginning=beginning, until=end, progress=show_progress)
         carried = older_event_positions_needed(cluster.log, cluster.state_at(begin)) if begin else ()
         with cluster.log.consistent_view() as log:
@@ -270,23 +273,27 @@ def _export_range(
 def _export_from_server(
     url: str, name: str, file: Path | None, period: PeriodQuery, codebook: "Codebook | None"
 ) -> LogHead:
-    """Export a server's log. Pseudonyms are made on this machine, so that the key file stays here.
+    """Download a server's log. Any redaction is done locally, so that the server never sees the key.
 
-    Redacting reads the log from its beginning, several times. So that log goes into a temporary store first.
+    Redaction reads the whole log several times, so it first copies the log to a temporary store.
     """
     from tempfile import TemporaryDirectory
 
     from ganger.cli.open_cluster import open_configured_store
     from ganger.cli.source.backends import open_for_reading
     from ganger.cli.source.client import Client
-    from ganger.cli.source.remote_export import download_export, export_position_range, stream_export_lines
+    from ganger.cli.source.remote_export import (
+        download_export,
+        fetch_export_position_range,
+        stream_export_lines,
+    )
     from ganger.store.files.importing import import_log
 
     client = Client(url, name)
     if codebook is None:
         with _open_export_output(file) as out:
             return download_export(client, period, out)
-    begin, end = (0, None) if period == PeriodQuery() else export_position_range(client, period)
+    begin, end = (0, None) if period == PeriodQuery() else fetch_export_position_range(client, period)
     with TemporaryDirectory(prefix="ganger-") as folder:
         copy = Settings(str(Path(folder) / "export.db"), name)
         with (

@@ -175,28 +175,28 @@ def command(
     from ganger.plan.memory import limit_process_to_free_memory
     from ganger.plan.node_pool import (
         default_node_pool,
+        indexes_of_similar_nodes,
         nodes_column_footnote,
         pool_has_node_changes,
-        pool_of_nodes_like,
     )
     from ganger.plan.plan import CapacityPlanner, RunName
 
-    settings = _with_running_cluster_options(
+    settings = _settings_with_kube_context(
         settings, trace, context, kubeconfig, {"--since": since, "--until": until}
     )
     _reject_option_conflict({"--dask": dask}, {"--workers": workers})
     _require_chart_folder_exists(chart)
     click.get_current_context().with_resource(limit_process_to_free_memory())
     configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
-    load, store_config = _read_load_and_store_config(
+    load, store_config = _read_jobs_nodes_and_config(
         settings,
         trace,
         since,
         until,
-        partial(_with_nodes_if_trace_has_none, node=node, nodes=nodes, goal=goal),
+        partial(_add_nodes_if_trace_has_none, node=node, nodes=nodes, goal=goal),
     )
     load = (as_it_was := drop_jobs_fitting_no_node(load)).with_speedup(speedup)
-    pool = pool_of_nodes_like(load, like) if nodes or goal or like else default_node_pool(load)
+    pool = indexes_of_similar_nodes(load, like) if nodes or goal or like else default_node_pool(load)
     # The run with the nodes and the policy of the store shows the error of the model.
     store_policy = (
         None
@@ -209,7 +209,7 @@ def command(
     counts = [(each, False) for each in nodes] or [
         (len(pool), pool_has_node_changes(load, pool) and goal is None)
     ]
-    loads, baseline, series = _loads_baseline_and_variants(
+    loads, baseline, series = _prepare_simulation_runs(
         load,
         queues,
         list(configs),
@@ -230,7 +230,7 @@ def command(
             if goal is not None:
                 planner.search_node_counts_for_goal(
                     series,
-                    _unchanged_cluster_if_recorded(as_it_was, store_config, has_own_nodes=node is None),
+                    _reference_setup_if_recorded(as_it_was, store_config, has_own_nodes=node is None),
                 )
             is_complete = True
     plan = planner.build_plan(complete=is_complete)
@@ -256,14 +256,14 @@ def command(
         click.get_current_context().exit(1)
 
 
-def _with_running_cluster_options(
+def _settings_with_kube_context(
     settings: Settings,
     trace: Path | None,
     context: str | None,
     kubeconfig: Path | None,
     window: dict[str, object],
 ) -> Settings:
-    """Return `settings` with the running cluster, if one is named. Reject conflicting options."""
+    """Return `settings` with `--context` and `--kubeconfig` applied. Reject conflicting options."""
     if context is not None or kubeconfig is not None:
         settings = replace(settings, observed=ObservedCluster((), context, kubeconfig, settings.overrides))
     _reject_option_conflict({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
@@ -271,10 +271,10 @@ def _with_running_cluster_options(
     return settings
 
 
-def _unchanged_cluster_if_recorded(
+def _reference_setup_if_recorded(
     load: "Load", store_config: "SchedulerConfigured | None", *, has_own_nodes: bool
 ) -> "UnchangedCluster | None":
-    """Return the setup whose run can be checked against the recorded waits; None if there is none."""
+    """Return the jobs, nodes and policy as recorded, to compare simulated with real waits; else None."""
     from ganger.plan.plan import UnchangedCluster
 
     if load.is_recorded and has_own_nodes:
@@ -296,18 +296,18 @@ def _reject_option_conflict(one: dict[str, object], others: dict[str, object]) -
             raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
 
 
-def _loads_baseline_and_variants(
+def _prepare_simulation_runs(
     load: "Load",
     queues: tuple[str, ...],
     policies: list[str],
     store_policy: str | None,
     nodes: tuple[int, bool],
 ) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
-    """The load with each set of queues, the baseline, and the pairs of policy and queues that were asked for.
+    """Return the simulation input per queue set, the baseline run, and the (policy, queues) pairs to run.
 
-    The baseline has the store's policy, called `store_policy`, and its queues. Without a store it has the
-    first policy, and the load's own queues if it has any, else the first set. `nodes` are its number of
-    nodes, and whether they are as recorded.
+    The baseline uses the store's policy and queues. Without a store it uses the first policy, and the trace's
+    queues or else the first queue set. `nodes` is the baseline's node count, and whether its nodes are as
+    recorded.
     """
     from ganger.plan.plan import RunName
     from ganger.plan.queues.queue_files import loads_by_queue_set, recorded_queue_set_name
@@ -342,7 +342,7 @@ def _policy_label(config: "SchedulerConfigured") -> str:
     )
 
 
-def _with_nodes_if_trace_has_none(
+def _add_nodes_if_trace_has_none(
     load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "WaitGoal | None"
 ) -> "Load":
     from ganger.plan.node_pool import with_generated_nodes
@@ -360,7 +360,7 @@ def _with_nodes_if_trace_has_none(
     return with_generated_nodes(load, node, None if goal else max(nodes))
 
 
-def _read_load_and_store_config(
+def _read_jobs_nodes_and_config(
     settings: Settings,
     trace: Path | None,
     since: str | None,
@@ -381,7 +381,7 @@ def _read_load_and_store_config(
         return load, None
     with ExitStack() as stack:
         if settings.observed is not None:
-            return with_nodes(_read_live_cluster_load(settings.observed, settings, stack)), None
+            return with_nodes(_read_live_jobs_and_nodes(settings.observed, settings, stack)), None
         try:
             cluster = stack.enter_context(open_for_reading(settings))
         except StoreMissing:
@@ -398,7 +398,7 @@ def _read_load_and_store_config(
         )
 
 
-def _read_live_cluster_load(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
+def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
     from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import read_load_from_source

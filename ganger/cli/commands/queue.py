@@ -72,7 +72,7 @@ def command(
         rows = _queue_rows(listing.waiters, parse_rfc3339(listing.time))
         if output == "wide":
             for row, each in zip(rows, listing.waiters, strict=True):
-                row += [_first_name_and_count(each.held_by), _first_name_and_count(each.overtaken_by)]
+                row += [_abbreviate_name_list(each.held_by), _abbreviate_name_list(each.overtaken_by)]
             print_table((*HEADERS, *WIDE_HEADERS), rows, align="<<<<<<<<~~~", spare=_DROPPABLE_COLUMNS)
         else:
             print_table(HEADERS, rows, align="<<<<<<<<~", spare=_DROPPABLE_COLUMNS[:4])
@@ -97,8 +97,8 @@ def _read_queue_listing(
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
 
-def _first_name_and_count(names: tuple[str, ...] | UnsetType) -> str:
-    """The first name, and how many others there are; `-` if there is none, `?` if that was not looked up."""
+def _abbreviate_name_list(names: tuple[str, ...] | UnsetType) -> str:
+    """Format names for a table cell: `a and 2 more`; `-` for none, `?` if they were not looked up."""
     if isinstance(names, UnsetType):
         return "?"
     if not names:

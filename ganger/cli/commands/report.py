@@ -21,10 +21,7 @@ from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_error_me
 
 
 class CommandSuggestingPlan(click.Command):
-    """A command whose error names `ganger plan` if it was given a log of sacct or a table of jobs.
-
-    It looks at the files of `-f`, or at extra arguments, only after it has failed.
-    """
+    """A command that, when it fails, suggests `ganger plan` if an input is Slurm or CSV job data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         try:

@@ -24,10 +24,12 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
     nodes. First it checks the hash chain of the log.
     """
     with Shutdown() as ending:
-        _run_worker(settings, ending, until_settled=until_settled, virtual_time=virtual_time)
+        _run_simulated_scheduler(settings, ending, until_settled=until_settled, virtual_time=virtual_time)
 
 
-def _run_worker(settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool) -> None:
+def _run_simulated_scheduler(
+    settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool
+) -> None:
     from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.describing.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
@@ -92,7 +94,7 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
             detail = (
                 f"{bound} bound"
                 if attempt.outcome == "scheduled"
-                else _refusal_message(state, attempt.entity)
+                else _unschedulable_message(state, attempt.entity)
             )
             if assumed:
                 detail += f", {assumed} waiting for volumes or devices"
@@ -102,8 +104,8 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
         print(escape_to_one_line(line), flush=True)
 
 
-def _refusal_message(state: State, entity: str) -> str:
-    """Return Kubernetes' message with the reason why `entity` was refused."""
+def _unschedulable_message(state: State, entity: str) -> str:
+    """Return the message of the scheduling condition of a Pod or group that was not scheduled."""
     kind, _, key = entity.partition("/")
     record = state.pods.get(key) if kind == "Pod" else state.group_of(entity)
     return (

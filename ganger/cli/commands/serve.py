@@ -53,9 +53,9 @@ _OPTIONS = (
 
 
 def serve_options(command: Command) -> Command:
-    """Add the options of a server, and pass them as `serving`, a ServerOptions.
+    """Add the HTTP server's options to a command, which gets them as a ServerOptions named `serving`.
 
-    `command` must have its own `--context` and `--kubeconfig`. `--auth kubernetes` asks that cluster.
+    The command must declare `--context` and `--kubeconfig` itself: `--auth kubernetes` needs them.
     """
 
     @wraps(command)

@@ -29,7 +29,7 @@ def parse_keyword_expression(text: str) -> KeywordMatcher:
 
 
 class _Tokens:
-    """The words of an expression; `next` is None at the end."""
+    """A token stream over a `-k` expression; `next` is the upcoming token, or None at the end."""
 
     def __init__(self, text: str) -> None:
         self._tokens: Iterator[str] = iter(_TOKEN.findall(text))

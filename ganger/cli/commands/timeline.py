@@ -71,7 +71,7 @@ def command(
 def _split_files_and_start_time(
     settings: Settings, since: Sequence[str | Path], server: str | None
 ) -> tuple[Settings, str | None]:
-    """Return the settings with the files among `--from`, and the start time among them, if any."""
+    """Split the `--from` values: return the settings with the files added, and the start time or None."""
     files = tuple(each for each in since if isinstance(each, Path))
     moments = [each for each in since if isinstance(each, str)]
     if len(moments) > 1:

@@ -4,7 +4,7 @@ import click
 from click.core import ParameterSource
 
 from ganger.cli import options
-from ganger.cli.commands.delete import target_in_manifest
+from ganger.cli.commands.delete import object_named_by_manifest
 from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
 from ganger.cli.manifest_files import Manifests, add_location_to_errors, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
@@ -162,7 +162,7 @@ def command(
 
 
 def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:
-    """Read the manifests of `-f`. Warn of a dump, which users give by mistake: `why -f` takes one."""
+    """Read the manifests given with `-f`. Warn if one looks like a cluster dump, which needs `--from`."""
     context = click.get_current_context()
     named = (
         (context, ("sources", "context", "kubeconfig", "server")),
@@ -184,5 +184,5 @@ def _targets_to_delete(
     if files:
         manifests = read_manifests(files, recursive=recursive)
         with add_location_to_errors(manifests):
-            targets += [target_in_manifest(manifest, namespace) for manifest in manifests]
+            targets += [object_named_by_manifest(manifest, namespace) for manifest in manifests]
     return targets

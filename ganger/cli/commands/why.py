@@ -11,7 +11,7 @@ from ganger.cli.console import current_screen, print_json_or_yaml, print_note, p
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import DurationParam
-from ganger.cli.targets import NameQuery, split_name, with_target_kind_and_namespace
+from ganger.cli.targets import NameQuery, scope_cluster_read_to_target, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 
@@ -109,7 +109,7 @@ def command(
         sys.stdout.flush()
 
     if settings.observed is not None:
-        words, observed = with_target_kind_and_namespace(words, settings.observed)
+        words, observed = scope_cluster_read_to_target(words, settings.observed)
         settings = replace(settings, observed=observed)
     target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if server is not None and split_name(words).kind is None:
@@ -147,7 +147,7 @@ def _print_unstarted_jobs(
 def _complete_job_name_on_server(
     target: NameQuery, settings: Settings, server: str, at: str | None
 ) -> NameQuery:
-    """Look the name up among the jobs that have not started: a server needs a kind and a namespace."""
+    """Complete a bare name with its kind and namespace, from the server's list of unstarted jobs."""
     from ganger.cli.source.job_names import resolve_job_name
 
     with (

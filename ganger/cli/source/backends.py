@@ -54,9 +54,9 @@ def open_question_backend(
 
 
 def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractContextManager["Cluster"]:
-    """The cluster of `-f` or `--context`, else that of the store, which is not changed unless `writable`.
+    """Open the cluster given by `-f` or `--context`, else the stored one, read-only unless `writable`.
 
-    Raises StoreMissing, and CannotDo if it has no events.
+    Raises StoreMissing, and CannotDo if the stored cluster has no events.
     """
     if settings.observed is not None:
         from ganger.cli.observing import open_saved_or_running_cluster

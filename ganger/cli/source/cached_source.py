@@ -17,9 +17,10 @@ LIST_CACHE_TTL_S: Final = 10
 
 
 class CachedSource:
-    """A store, a server, files or a running cluster. `notes` describe what was read of it, and what was not.
+    """A data source (store, server, files or live cluster) that stays open between queries.
 
-    It is opened by `open`, or by the first question. Both raise as `open_question_backend`.
+    `open` or the first query opens it, and raises like `open_question_backend`. `notes` has the messages on
+    what could and could not be read.
     """
 
     def __init__(
@@ -41,7 +42,7 @@ class CachedSource:
 
     @contextmanager
     def locked_backend(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
-        """Yield the backend and the notes for one question, under a lock. New `settings` reopen it."""
+        """Lock the source and yield its query backend and messages. Reopen it if `settings` differ."""
         with self._lock:
             is_old = self.is_running and self._steady_s() - self._read_s >= LIST_CACHE_TTL_S
             if is_old or settings not in (None, self.settings):

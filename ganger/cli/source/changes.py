@@ -10,7 +10,7 @@ from msgspec import structs
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import Manifests, PastedText, add_location_to_errors, read_manifests
-from ganger.cli.named_objects import require_existing
+from ganger.cli.named_objects import require_objects_exist
 from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
@@ -26,7 +26,7 @@ from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
-from ganger.whatif.unknown_kinds import bypasses_apply_conversion, unjudged_results_of_unknown_jobs
+from ganger.whatif.unknown_kinds import is_passed_to_whatif_unchanged, results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
@@ -45,7 +45,7 @@ class RequestedChanges:
     def with_server_dry_run(
         self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
     ) -> "RequestedChanges":
-        """Add the manifests in `paths` as the API server returns them. Raises CannotDo if it refuses one."""
+        """Return a copy with the manifests after a server-side dry run. Raises CannotDo on rejection."""
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
         from ganger.sources.api_server.opening import resolve_cluster_access
@@ -89,17 +89,16 @@ class RequestedChanges:
         if self.apply is None:
             return []
         with add_location_to_errors(self.apply):
-            unjudged_results_of_unknown_jobs(self.apply, state)  # `manifests` does not know the place of each
-        return unjudged_results_of_unknown_jobs(self.manifests, state)
+            results_for_unknown_job_kinds(self.apply, state)  # `manifests` does not know the place of each
+        return results_for_unknown_job_kinds(self.manifests, state)
 
     def apply_to(self, cluster: Cluster) -> list[RequestOutcome]:
-        """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
-        manifest."""
+        """Apply the changes to `cluster`. Raises NotFound, or CannotDo for a rejected manifest."""
         outcomes: list[RequestOutcome] = []
         if self.config is not None:
             with add_location_to_errors(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
-        require_existing(cluster, (each for each in self.delete if each.kind in KINDS))
+        require_objects_exist(cluster, (each for each in self.delete if each.kind in KINDS))
         outcomes += delete_from_fork(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with add_location_to_errors(self.apply):
@@ -116,9 +115,9 @@ def read_change_manifests(
     if_saved_cluster: str = "",
     through: Callable[[Document], Document] = lambda document: document,
 ) -> Manifests:
-    """Read the manifests of a change, preceded by their kinds' declarations, which a store may lack."""
+    """Read the manifests to apply, and prepend the `--kinds` declarations of the job kinds they use."""
     declarations = settings.declarations or ()
-    also = partial(bypasses_apply_conversion, readers=readers_with(declarations))
+    also = partial(is_passed_to_whatif_unchanged, readers=readers_with(declarations))
     found = read_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )

@@ -58,7 +58,7 @@ CA_FILE_ENV: Final = "GANGER_CA_FILE"
 
 
 class Client:
-    """Sends requests for `cluster` to the server at `url`, and collects the `warnings` of its answers."""
+    """An HTTP client for one cluster of a `ganger serve` server. Collects Warning headers in `warnings`."""
 
     def __init__(self, url: str, cluster: str) -> None:
         server = parse_url(url)
@@ -159,10 +159,10 @@ class Client:
         level: int = 1,
         deadline: float | None = 0.0,
     ) -> Explanation:
-        """The explanation of an object, now or as of `at`. The kind of a job is given as a word.
+        """Fetch why an object or job has not started, now or as of `at`. Raises FromServer.
 
-        The search for changes that would help takes at most `deadline` seconds; with None, a number of tries.
-        Raises FromServer.
+        For a job, `kind` is a string. `deadline` limits the search for remedies, in seconds; with None, it
+        makes a fixed number of tries.
         """
         path = f"{_ganger_api_path(kind, namespace, name)}/why"
         seconds = None if deadline is None else f"{deadline:g}"
@@ -177,7 +177,7 @@ class Client:
         return self.read(f"{_API_PREFIX}/queue", QueueListing, at=at, wide="true" if wide else None)
 
     def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
-        """Fetch the quota queues, or those around `queue`, now or as of `at`. Raises FromServer."""
+        """Fetch the quota tree, or only the part related to `queue`, as of `at`. Raises FromServer."""
         return self.read(f"{_API_PREFIX}/quota", QuotaListing, at=at, queue=queue)
 
     def report(self, query: Query) -> Report:
@@ -190,7 +190,7 @@ class Client:
     def timeline(
         self, since: str | None, until: str | None, *, points: int, about: str | None, gpus: bool = False
     ) -> Timeline:
-        """The cluster over time, and what happened to an object (`Pod/default/a`). Raises FromServer."""
+        """Fetch usage over time, with the events of one object if `about` names it. Raises FromServer."""
         query = {
             "from": since,
             "to": until,
@@ -236,7 +236,7 @@ class Client:
         until: str | None = None,
         uid: str | None = None,
     ) -> Iterator[HistoryEntry]:
-        """The history of an object, read page by page, without hidden events. Raises FromServer."""
+        """Fetch an object's history page by page, skipping events the server hides. Raises FromServer."""
         return to_history_entries(
             self._iter_events(
                 f"{_ganger_api_path(kind, namespace, name)}/history", since=since, until=until, uid=uid
@@ -350,7 +350,7 @@ def _to_stored_event(item: _EventItem) -> StoredEvent:
 
 
 def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_version: str | None = None) -> str:
-    """The path of an object, or of all objects of a kind if `name` is None."""
+    """Return the Kubernetes API URL path of an object, or of its collection if `name` is None."""
     version = api_version or kind.api_version
     parts = ["/apis" if "/" in version else "/api", version]
     if kind.namespaced and namespace:
@@ -384,7 +384,7 @@ def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServ
 
 
 def _authorization_headers(server: SplitResult) -> list[tuple[str, str]]:
-    """The header with the user's token, if there is one. Warns if others could read it. Raises CannotDo."""
+    """Return the bearer token header, if set. Warns without TLS; raises CannotDo for a malformed token."""
     token = os.environ.get(TOKEN_ENV, "").strip()
     if not (token.isascii() and token.isprintable()):
         raise CannotDo(f"{TOKEN_ENV}: must be one line of ASCII")
@@ -396,7 +396,7 @@ def _authorization_headers(server: SplitResult) -> list[tuple[str, str]]:
 
 
 def _tls_context() -> ssl.SSLContext:
-    """TLS that trusts the user's file, or else the authorities of this machine. Raises CannotDo."""
+    """Return a TLS context that trusts `GANGER_CA_FILE`, or else the system's CAs. Raises CannotDo."""
     file = os.environ.get(CA_FILE_ENV)
     try:
         return ssl.create_default_context(cafile=file or None)

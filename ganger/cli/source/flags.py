@@ -36,10 +36,10 @@ _STORE_OPTIONS_KEY: Final = "ganger.store_options"
 _INSECURE_FLAG: Final = "--insecure-skip-tls-verify"
 
 
-def with_store_options(name: str, command: click.Command) -> click.Command:
+def add_store_options(name: str, command: click.Command) -> click.Command:
     """Add `--store` and `--cluster` to the command `name` and its subcommands, if they use a store.
 
-    A command that has kubectl's `--cluster` keeps that meaning.
+    If the command already has kubectl's `--cluster` flag, that flag is left as it is.
     """
     if name in _COMMANDS_WITHOUT_STORE or command.callback is None:
         return command
@@ -49,7 +49,7 @@ def with_store_options(name: str, command: click.Command) -> click.Command:
     extended.params = [*command.params, *(_OPTIONS[field] for field in added)]
     extended.callback = _wrap_with_store_options(name, command.callback, added)
     if isinstance(extended, click.Group):
-        extended.commands = {word: with_store_options(name, each) for word, each in extended.commands.items()}
+        extended.commands = {word: add_store_options(name, each) for word, each in extended.commands.items()}
     return extended
 
 
@@ -85,7 +85,7 @@ def _wrap_with_store_options(
 def _validate_store_option(
     context: click.Context, field: str, value: str, store_options: Mapping[str, str]
 ) -> None:
-    """Raise a usage error if `value` is empty, or if the command line had another value earlier."""
+    """Raise a usage error if `--store` or `--cluster` is empty, or given twice with different values."""
     if not value:
         raise click.BadParameter("must not be empty", context, param_hint=f"--{field}")
     root = context.find_root()
@@ -128,7 +128,7 @@ class DurationParam(click.ParamType):
 
 
 def _save_kubectl_flag_value(context: click.Context, option: click.Parameter, value: Any) -> None:
-    """Make the command read a running cluster, with `value` overriding the kubeconfig."""
+    """Store a kubectl flag as a kubeconfig override, which makes the command read a live cluster."""
     if value and isinstance(settings := context.obj, Settings):
         overrides = replace(settings.overrides, **{str(option.name): value})
         context.obj = replace(settings, observed=ObservedCluster(overrides=overrides))
@@ -157,7 +157,7 @@ _KUBECTL_FLAGS: Final = (
 )
 
 
-def with_kubectl_flags(command: click.Command) -> click.Command:
+def add_kubectl_flags(command: click.Command) -> click.Command:
     """Return `command` with kubectl's flags added, if it reads a kubeconfig."""
     if not any(each.name == "kubeconfig" for each in command.params):
         return command
@@ -166,8 +166,8 @@ def with_kubectl_flags(command: click.Command) -> click.Command:
     return extended
 
 
-def is_plugin_only_option(option: str, command: click.Command) -> bool:
-    added = with_kubectl_flags(command).params[len(command.params) :]
+def is_kubectl_plugin_flag(option: str, command: click.Command) -> bool:
+    added = add_kubectl_flags(command).params[len(command.params) :]
     return any(option in flag.opts for flag in added)
 
 
@@ -181,7 +181,7 @@ def normalize_boolean_flags(words: Iterable[str]) -> list[str]:
 
 
 def format_kubectl_flags(overrides: Overrides) -> str:
-    """Format `overrides` for a shell, each flag after a space. A variable stands for the token."""
+    """Format kubeconfig overrides as shell-quoted kubectl flags, with `$TOKEN` in place of the token."""
     words = []
     for flag in _KUBECTL_FLAGS:
         given = getattr(overrides, str(flag.name))

@@ -21,7 +21,7 @@ _MAX_SUGGESTIONS: Final = 10
 
 @contextmanager
 def resolve_job_name(questions: Questions, target: NameQuery, at: str | None) -> Iterator[NameQuery]:
-    """Yield `target` with its name completed. Add the waiting jobs to a NotFound raised in the context."""
+    """Yield the query with its job name completed. A NotFound in the block gets a list of waiting jobs."""
     try:
         yield _complete_job_name(questions, target, at)
     except (NotFound, FromServer) as error:
@@ -42,7 +42,7 @@ def format_closest_names(name: str, names: Sequence[str]) -> str:
 
 
 def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) -> NameQuery:
-    """Resolve NAMESPACE/NAME, or a partial name for a server, among the jobs that have not started."""
+    """Complete NAMESPACE/NAME, or with a server a partial name, by searching the unstarted jobs."""
     kind, namespace, name = split_name(target.words)
     if kind is not None and namespace is None and find_kind(kind) is None and not is_workload_kind(kind):
         meant = [
@@ -51,7 +51,7 @@ def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) 
             if (job.namespace, job.name) == (kind, name)
         ]
         if len(meant) == 1:
-            return _note_and_query_exact_name(meant[0])
+            return _announce_and_build_name_query(meant[0])
     if isinstance(questions, LocalQuestions) or (kind is not None and (namespace is not None or target.only)):
         return target
     jobs = _list_unstarted_jobs(questions, target.namespace if target.only else None, at)
@@ -63,20 +63,20 @@ def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) 
     if kind is None and not meant:
         meant = [job for job in jobs if name in job.name]
     if len(meant) == 1:
-        return _note_and_query_exact_name(meant[0])
+        return _announce_and_build_name_query(meant[0])
     if kind is None or meant:
         count = f"{len(meant)} waiting jobs match" if meant else "no waiting job matches"
         raise NotFound(f"{count} {name!r}: give KIND/NAME and the namespace")
     return target
 
 
-def _note_and_query_exact_name(job: JobCounts) -> NameQuery:
+def _announce_and_build_name_query(job: JobCounts) -> NameQuery:
     print_note(f"{job.name} is {_full_job_name(job)}")
     return NameQuery((_full_job_name(job),), job.namespace, only=True)
 
 
 def _list_unstarted_jobs(questions: Questions, namespace: str | None, at: str | None) -> list[JobCounts]:
-    """List the unstarted jobs; none if that is forbidden, since one job may still be readable."""
+    """List the unstarted jobs; empty if listing is forbidden, as the user may still read a single job."""
     try:
         return [each.job for each in questions.overview(namespace, at=at).items]
     except FromServer as refusal:

@@ -36,7 +36,7 @@ class LocalObjectReader:
         return shown
 
     def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """Resolve `words` to objects; a single name as leniently as `why` does. Raises NotFound."""
+        """Resolve command-line names to objects; a single name may be partial. Raises NotFound."""
         if not is_single_name(words):
             return parse_named_targets(words, namespace)
         kind, key = find_object(

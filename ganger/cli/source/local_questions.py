@@ -35,7 +35,7 @@ class LocalQuestions:
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
-        """Return the explanation, and whether `target` is a job."""
+        """Return why an object or job has not started, and whether the name resolved to a job."""
         from ganger.history.gaps import add_gaps_to_not_found
         from ganger.why.question import search_budget, why, why_job
 
@@ -55,7 +55,7 @@ class LocalQuestions:
         return unstarted_jobs_overview(self.cluster, parse_moment_option(self.cluster, at), namespace)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
-        """Return the tree of quota queues, or the part around `queue`."""
+        """Return the tree of quota queues, or only the part related to `queue`."""
         from ganger.why.quota.tree import build_quota_listing, filter_listing
 
         cluster = self.cluster
@@ -100,14 +100,14 @@ class LocalQuestions:
         limit: int | None,
         before: int | None = None,
     ) -> "StoryPage":
-        """Return the condensed history of `target`: at most `limit` items, `before` a position."""
+        """Return one page of an object's condensed history; `before` is a log position for paging."""
         from ganger.why.story.story import build_story_page
 
         excerpt = self._history_excerpt_for(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
-        """Simulate the changes. Only `asked.save` writes to the store."""
+        """Simulate the changes and return their effects. Writes to the store only with `--save`."""
         from ganger.history.times.moments import parse_duration_us
         from ganger.whatif.whatif import whatif
 

@@ -34,7 +34,7 @@ class RemoteObjectReader:
         return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)
 
     def resolve_names(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """Parse `words` to objects; each name needs its kind. Raises NotFound."""
+        """Parse command-line names to objects; each must include its kind. Raises NotFound."""
         return parse_named_targets(words, namespace)
 
     def list_objects(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
@@ -154,7 +154,7 @@ class RemoteObjectReader:
 
 
 def _without_computed_fields(shown: ApiObject) -> ApiObject:
-    """`shown` without the fields that ganger computes, which the answer to a dry run does not have."""
+    """Return an API object without the fields that ganger computes, since dry-run responses lack them."""
     metadata = {name: value for name, value in shown["metadata"].items() if name != "resourceVersion"}
     status = dict(shown.get("status") or {})
     status.pop("nominatedNodeName", None)

@@ -31,8 +31,8 @@ def download_export(client: Client, period: PeriodQuery, out: BinaryIO) -> LogHe
     return head
 
 
-def export_position_range(client: Client, period: PeriodQuery) -> tuple[int, int]:
-    """The position after which `period` begins, and its last position, by the clock of the server."""
+def fetch_export_position_range(client: Client, period: PeriodQuery) -> tuple[int, int]:
+    """Ask the server for the log positions (exclusive start, inclusive end) of a time period."""
     with stream_export_lines(client, period) as lines:
         header = parse_header(next(lines, b""))
     return header.first_position - 1, header.last_position

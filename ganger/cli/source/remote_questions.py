@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class RemoteQuestions:
-    """Answers questions through a server, where a name needs its kind. Raises FromServer and CannotDo."""
+    """Sends queries such as `why` to a server. Names must include a kind. Raises FromServer, CannotDo."""
 
     def __init__(self, url: str, cluster: str) -> None:
         self._client = Client(url, cluster)
@@ -30,7 +30,7 @@ class RemoteQuestions:
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
         explanation = self._client.why(
-            *_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
+            *_parse_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
         )
         return explanation, split_name_if_job_kind(target.words) is not None and explanation.job is not None
 
@@ -38,7 +38,7 @@ class RemoteQuestions:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
     def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
-        return self._client.history(*_kind_namespace_name(target), **period._asdict())
+        return self._client.history(*_parse_kind_namespace_name(target), **period._asdict())
 
     def story(
         self,
@@ -52,7 +52,7 @@ class RemoteQuestions:
     ) -> StoryPage:
         query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
         return self._client.story(
-            *_kind_namespace_name(target), query, newest_first=newest_first, limit=limit
+            *_parse_kind_namespace_name(target), query, newest_first=newest_first, limit=limit
         )
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
@@ -79,7 +79,7 @@ class RemoteQuestions:
         return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
 
 
-def _kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:
+def _parse_kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:
     if (parts := split_name(target.words)).kind is None:
         raise CannotDo(f"with --server, a name needs its kind, as in job/{parts.name} or pod/{parts.name}")
     job = split_name_if_job_kind(target.words)

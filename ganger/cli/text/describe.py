@@ -20,7 +20,7 @@ from ganger.tables.status_words import (
     node_status,
     pod_group_name,
     pod_status,
-    policy_and_minimum,
+    policy_and_min_count_cells,
 )
 from ganger.tables.table_facts import TableFacts
 
@@ -41,7 +41,7 @@ class RelatedItems(NamedTuple):
 def kubectl_describe_lines(
     kind: Kind, shown: ApiObject, facts: TableFacts, related: RelatedItems
 ) -> list[str]:
-    kind_fields = _FIELDS_BY_KIND.get(kind.name, _no_kind_specific_fields)(shown, facts)
+    kind_fields = _FIELDS_BY_KIND.get(kind.name, _empty_label_value_pairs)(shown, facts)
     if claims := "\n".join(describe_pvcs_and_device_claims(shown)):
         kind_fields.append(("Claims", claims))
     lines = _aligned_field_lines([*_metadata_label_value_pairs(shown, facts), *kind_fields])
@@ -95,7 +95,7 @@ def _pod_label_value_pairs(pod: ApiObject, facts: TableFacts) -> list[LabelledFi
 def _group_label_value_pairs(group: ApiObject, facts: TableFacts) -> list[LabelledField]:
     spec = group["spec"]
     status = facts.groups[key_of(group)]
-    policy, least = policy_and_minimum(group)
+    policy, least = policy_and_min_count_cells(group)
     if group["kind"] == "PodGroup":
         least_of, members = "Min Count", f"{status.created} created, {status.bound} bound"
     else:
@@ -118,7 +118,7 @@ def _node_label_value_pairs(node: ApiObject, facts: TableFacts) -> list[Labelled
     return [("Status", node_status(node)), ("Taints", "\n".join(taints))]
 
 
-def _no_kind_specific_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
+def _empty_label_value_pairs(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
     return []
 
 

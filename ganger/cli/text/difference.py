@@ -80,7 +80,7 @@ def _change_counts_text(difference: StateDifference) -> str:
 
 
 def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[ObjectChange]]:
-    """Group the changes of one PodGroup's Pods that differ at most in the node."""
+    """Group Pods of the same PodGroup that had the same change, ignoring their nodes; none if `wide`."""
     grouped: dict[object, list[ObjectChange]] = {}
     for each in changes:
         alike = tuple(field for field in each.fields if field.field not in ("node", _MANIFEST))
@@ -92,10 +92,10 @@ def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> li
 def _object_change_row(changes: Sequence[ObjectChange]) -> list[Cell]:
     first = changes[0]
     name = first.object if len(changes) == 1 else f"{first.object} and {len(changes) - 1} more"
-    return [_CHANGE_SIGNS[first.change], name, "; ".join(_describe_similar_changes(changes))]
+    return [_CHANGE_SIGNS[first.change], name, "; ".join(_describe_grouped_changes(changes))]
 
 
-def _describe_similar_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
+def _describe_grouped_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
     first = changes[0]
     moves = [field for each in changes for field in each.fields if field.field == "node"]
     if moves:
@@ -120,7 +120,7 @@ def _describe_node_moves(moves: Sequence[FieldChange], change: str) -> str:
 
 
 def _describe_field_change(field: FieldChange, change: str) -> str | None:
-    """Describe the change of one field; None for a default or label of a created or deleted object."""
+    """Describe one field's change. For a created or deleted object, None for labels and default values."""
     if change not in ("created", "deleted"):
         return f"{field.field} {_before_after_text(field)}"
     value = field.after if field.before is None else field.before

@@ -34,7 +34,7 @@ class UnbrokenLine(str):
 
 
 class TextLines:
-    """Collects lines for `screen`, each with `indent` spaces before it."""
+    """A builder of output lines, wrapped to the screen's width and indented by `indent` spaces."""
 
     def __init__(self, screen: Screen = PIPE, indent: int = 0) -> None:
         self.lines: list[Text] = []
@@ -45,17 +45,17 @@ class TextLines:
         self._indent = indent
 
     def scale_line_count(self, lines: int) -> int:
-        """Convert a number of `lines` at the usual screen width to the number at this width."""
+        """Scale a line limit meant for 100 columns up for a narrower screen."""
         return max(lines, -(-lines * (PIPE.width - _MARGIN) // self.fact_width))
 
     def add_line(self, *parts: Cell, hang: int = 0) -> None:
-        """Add `parts`, wrapped. Further lines have the indentation of the first, with `hang` more spaces."""
+        """Add a wrapped line. Continuation lines keep its indentation, plus `hang` spaces."""
         text = Text.assemble(*parts)
         indent = len(text) - len(text.plain.lstrip(" "))
         self.add_with_prefix(Text(" " * indent), text[indent:], hang=hang)
 
     def add_with_prefix(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
-        """Add `lead`, and `text` to its right. What follows a line break in `text` is marked."""
+        """Add `text` to the right of the prefix `lead`. Lines after a newline in it start with `| `."""
         start, margin = lead, " " * lead.cell_len
         for number, part in enumerate(text.split() if "\n" in text.plain else [text]):
             if number:
@@ -88,7 +88,7 @@ class TextLines:
         self.add_with_prefix(_format_label(label), Text.assemble(*parts), wraps=wraps)
 
     def add_quote(self, label: str, lead: str, message: str, most: int | None = None) -> None:
-        """Add the `message` of another program after `lead`, in `most` lines. A pipe gets one line."""
+        """Add another program's message, cut to at most `most` lines; unwrapped and uncut for a pipe."""
         text = Text.assemble(lead, (message, FAINT))
         if most is not None and not self.screen.is_pipe:
             text.plain = "\n".join(wrap_lines(text.plain, self.fact_width, most))
@@ -109,7 +109,7 @@ def _format_label(label: str) -> Text:
 
 
 def join_truncated(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
-    """Join `names` with commas; of a long list, only the first `most` and "and N more `what`"."""
+    """Join names with commas, shortening a long list to `a, b, c, d and 7 more nodes`."""
     every = tuple(names)
     if len(every) <= most + 1:
         return ", ".join(every)
@@ -117,7 +117,7 @@ def join_truncated(names: Iterable[str], *, most: int = 4, what: str = "") -> st
 
 
 def wrap_lines(text: str, width: int, most: int | None = None, *, hang: int = 0) -> list[str]:
-    """Return `text` in lines of `width` columns. If it needs more than `most`, the last ends with dots."""
+    """Wrap `text` to `width` columns. If there are more than `most` lines, cut it with an ellipsis."""
     first, *further = (line.plain for line in wrap_text(Text(text.replace("\n", " ")), width, hang))
     lines = [first, *(" " * hang + line for line in further)] if first else []
     if most is not None and len(lines) > most:

@@ -41,9 +41,10 @@ def render_plan(
     last_sentence: str | None = None,
     screen: Screen = PIPE,
 ) -> Text:
-    """Format a plan as a table and sentences. `is_as_it_was`: `baseline` has the recorded setup.
+    """Format a capacity plan as a table of simulation runs, followed by a summary.
 
-    Of a search, only the neighbours of its answer are shown, and the numbers of nodes that were `asked` for.
+    `is_as_it_was` means that the baseline run has the recorded setup. After a search for a node count, only
+    runs within one node of the result are shown, and those with a count in `asked`.
     """
     if not plan.runs:
         return Text("No run has ended.")
@@ -75,7 +76,7 @@ def render_plan(
     lines += _pods_without_node_warning(runs, goal)
     lines += _withdrawn_jobs_note(runs, goal)
     if plan.recorded is not None and same is not None:
-        lines.append(_describe_model_error(plan.recorded, same, by))
+        lines.append(_describe_simulated_vs_real(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
@@ -95,7 +96,7 @@ def render_plan(
 
 
 def _caveat_sentences(answers: Sequence[GoalVerdict], *, has_queues: bool) -> Iterator[str]:
-    """Yield the caveats of the verdicts on the goal, with the policy if not all verdicts have one."""
+    """Yield caveats on whether the wait goal is met. One that applies to only some policies names them."""
     whose: dict[str, list[GoalVerdict]] = {}
     for each in answers:
         for sentence in (*(doubt.message for doubt in each.doubts), *each.notes):
@@ -110,7 +111,7 @@ def _policy_and_queues_text(one: RunFigures | GoalVerdict, *, has_queues: bool) 
 
 
 def _pods_without_node_warning(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
-    """Yield a sentence on Pods of started jobs that lack a node, for the last run that has some."""
+    """Yield a warning if Pods of already started jobs lack a node, for the last such simulation run."""
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
     for run in found[-1:]:
@@ -125,7 +126,7 @@ def _pods_without_node_warning(runs: Sequence[RunFigures], goal: WaitGoal | None
 
 
 def _withdrawn_jobs_note(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
-    """Yield a sentence on jobs that were deleted while waiting, for the last run that has some."""
+    """Yield a note on jobs that were deleted while waiting, for the last such simulation run."""
     for run in [run for run in runs if run.withdrawn.jobs][-1:]:
         jobs, wait = run.withdrawn.jobs, format_seconds(run.withdrawn.max)
         said = (
@@ -246,7 +247,7 @@ def _describe_run_outcome(run: RunFigures) -> str:
     return f"jobs wait {mean} on average and {longest} at most{never}"
 
 
-def _describe_model_error(recorded: RecordedWaits, run: RunFigures, by: str | None) -> str:
+def _describe_simulated_vs_real(recorded: RecordedWaits, run: RunFigures, by: str | None) -> str:
     was, more = recorded.wait_seconds, run.never_started - recorded.never_started
     if was == run.wait_seconds and not more:
         return "With the same nodes and policy, a run has exactly the waits of the store."
@@ -261,7 +262,7 @@ def _describe_model_error(recorded: RecordedWaits, run: RunFigures, by: str | No
 
 
 def _baseline_comparison_lines(baseline: RunFigures, runs: Sequence[RunFigures], by: str) -> Iterator[str]:
-    """Yield a line for each other run: which groups gain or lose compared with `baseline`."""
+    """Yield lines that say, for each run, which job groups wait less or more than in the baseline run."""
     if not (others := [run for run in runs if run is not baseline]):
         return
     yield f"The mean wait by {by}, compared with {' and '.join(_differing_settings(baseline, others))}:"
@@ -271,10 +272,12 @@ def _baseline_comparison_lines(baseline: RunFigures, runs: Sequence[RunFigures],
         ]
         gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
         lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
-        comparison = f"{_gain_or_lose_clause(gain, 'gain', by)}; {_gain_or_lose_clause(lose, 'lose', by)}"
+        comparison = (
+            f"{_format_winners_or_losers(gain, 'gain', by)}; {_format_winners_or_losers(lose, 'lose', by)}"
+        )
         if not (gain or lose):
             comparison = f"every {by} waits about as long as before"
-        if (more := _count_unstarted_or_stranded(run) - _count_unstarted_or_stranded(baseline)) > 0:
+        if (more := _count_jobs_lacking_nodes(run) - _count_jobs_lacking_nodes(baseline)) > 0:
             comparison += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
         yield f"  With {' and '.join(_differing_settings(run, [baseline]))}, {comparison}."
 
@@ -299,7 +302,7 @@ def _differing_settings(run: RunFigures, others: Sequence[RunFigures]) -> list[s
 
 
 def _wait_change_rank_and_text(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
-    """Return a sort key for how much worse off the group is, and a description of the change."""
+    """Compare a job group's waits in two runs; return a sort key (higher is worse) and a description."""
     name = f"size {new.name}" if by == "size" else new.name
     if more := new.never_started - old.never_started:
         jobs = count_noun(abs(more), "fewer job" if more > 0 else "more job")
@@ -310,12 +313,12 @@ def _wait_change_rank_and_text(old: GroupWaits, new: GroupWaits, by: str) -> tup
     return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
 
 
-def _gain_or_lose_clause(groups: list[str], verb: str, by: str) -> str:
+def _format_winners_or_losers(groups: list[str], verb: str, by: str) -> str:
     if len(groups) > _MAX_GROUPS_SHOWN:
         groups = [*groups[:_MAX_GROUPS_SHOWN], f"{len(groups) - _MAX_GROUPS_SHOWN} more"]
     *first, last = groups or [f"no {by}"]
     return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
 
 
-def _count_unstarted_or_stranded(run: RunFigures) -> int:
+def _count_jobs_lacking_nodes(run: RunFigures) -> int:
     return run.never_started + run.pod_waits.stranded

@@ -84,7 +84,7 @@ def _inspection_hint_lines(divergence: Divergence) -> list[str]:
 
 
 def _inspection_commands(divergence: Divergence) -> list[str]:
-    """Commands that show the decision and the state on which it was based."""
+    """Return `ganger` commands that show a diverging scheduling decision and the cluster state before it."""
     assert divergence.entity is not None
     kind, _, key = divergence.entity.partition("/")
     namespace, _, name = key.partition("/")

@@ -78,7 +78,7 @@ def _group_row(group: ReportGroup) -> Sequence[str]:
 
 
 def _job_row(job: ReportGroup) -> Sequence[str]:
-    """Return the cells of a job. One created before the window shows only its GPU-hours in the window."""
+    """Return a job's table cells. A job older than the report's period has `-` for waits and preemptions."""
     state = (
         ("ended" if job.started else "never started")
         if job.ended

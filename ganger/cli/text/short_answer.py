@@ -23,8 +23,8 @@ from ganger.why.answer.headline import (
     remedies_of,
     rival_jobs_caveat,
     secondary_findings,
-    unquoted_warnings,
     untried_remedies_text,
+    warnings_not_yet_shown,
 )
 from ganger.why.answer.wait_lines import format_time_since
 
@@ -60,9 +60,9 @@ def add_headline(page: TextLines, answer: Brief) -> None:
 def add_causes(
     page: TextLines, answer: Explanation, counts: tuple[str, str], room: LineBudget | None
 ) -> None:
-    """Add the Pod `counts` and the reasons why a job waits, cut to the line budget `room`, if any.
+    """Add the Pod counts and the reasons why a job waits, within a line budget unless `room` is None.
 
-    What is fine, the counts and the cleared findings, gets only the lines that the causes leave.
+    Blocking causes have priority: the counts and the checks that passed appear only if lines are left.
     """
     clauses, others, width = headline_of(answer).clauses, secondary_findings(answer), page.fact_width
     if room is None:
@@ -91,9 +91,10 @@ def add_causes(
 def _fit_causes_to_lines(
     page: TextLines, clauses: Sequence[str], others: Sequence[tuple[str, ShownFinding]], max_lines: int
 ) -> tuple[list[tuple[str, list[str]]], bool]:
-    """Return the causes and the doubts in `max_lines`, and whether a cause was cut for that.
+    """Fit the causes and unchecked findings into `max_lines`; return them, and whether a cause was cut.
 
-    The doubts share a passage. A cause has its names and figures in its clauses, so its summary goes first.
+    Unchecked findings share one paragraph. A long cause loses its summary first, since its details have the
+    names and numbers.
     """
     width, brief = page.fact_width, page.scale_line_count(2)
     causes = [(label, each) for label, each in others if each.status not in (Effect.UNKNOWN, Effect.CLEARED)]
@@ -126,7 +127,7 @@ def _fit_causes_to_lines(
 def add_quoted_messages(
     page: TextLines, answer: Explanation, room: LineBudget | None, *, exact: bool
 ) -> None:
-    """Add the messages of other components; uncut if `room`, the line budget, is None."""
+    """Add messages from the scheduler and other components, cut to the line budget if there is one."""
 
     def add_message(label: str, lead: str, message: str, *, is_warning: bool = False) -> None:
         if room is None:
@@ -145,7 +146,7 @@ def add_quoted_messages(
             add_message("", "", quote.message)
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
-    warnings = unquoted_warnings(answer, quotes, answer.summary if has_message else "")
+    warnings = warnings_not_yet_shown(answer, quotes, answer.summary if has_message else "")
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
         add_message("Message", "", answer.summary)
@@ -159,13 +160,13 @@ def add_quoted_messages(
 def add_remedies(
     page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, must_fit: bool
 ) -> int:
-    """Add the changes that would start the job. Return how many helpful ones are left out.
+    """Add the "Would help" section, and return how many helpful remedies were left out.
 
-    The first remedy is always there. If it `must_fit` and does not, it lacks its commands. One line stays
-    free for the answer's end.
+    The first remedy is always shown; with `must_fit`, it loses its commands if it is too long. One line is
+    left free for the closing hint.
     """
     every, width = remedies_of(answer), page.fact_width
-    limit = _search_cut_off_lines(answer, width, is_whole=is_whole)
+    limit = _remedy_search_limit_lines(answer, width, is_whole=is_whole)
     failures = [line for each in answer.would_help_failures or () for line in wrap_lines(each, width)]
 
     def caveat_lines(remedies: Sequence[HelpfulChange]) -> list[str]:
@@ -201,7 +202,7 @@ def add_remedies(
     return sum(each not in shown and not each.is_not_enough for each in every)
 
 
-def _search_cut_off_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
+def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
     if not answer.would_help_cut_off:
         return []
     left = untried_remedies_text(answer)
@@ -215,7 +216,7 @@ def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
 
 
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
-    """Format a remedy in `most` lines, without its commands. The result of its test is always shown."""
+    """Format a remedy without its commands, cut to `most` lines but always with its simulation result."""
     lines = wrap_lines(f"{remedy.change} ({describe_remedy_test_result(remedy)})", width, hang=2)
     if len(lines) <= most:
         return lines

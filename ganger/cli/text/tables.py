@@ -32,7 +32,7 @@ Rows = Sequence[Sequence[Cell]]
 
 
 class _Layout(NamedTuple):
-    """A table's layout: the widths of its shown columns by index, and the column moved `below` each row."""
+    """A table's column widths by index, the gap between them, and a column printed under each row, if any."""
 
     widths: dict[int, int]
     gap: int
@@ -40,7 +40,7 @@ class _Layout(NamedTuple):
 
 
 def add_table(page: TextLines, headers: Sequence[str], rows: Rows, *, align: str, indent: int = 2) -> None:
-    """Add a table that is part of an answer. It loses no column, and may lack `headers`.
+    """Add a table that is fitted to the screen without dropping columns. `headers` may be empty.
 
     `align` has a sign for each column: `<` or `>`, or `~` for a text that may be wrapped.
     """
@@ -52,9 +52,9 @@ def add_table(page: TextLines, headers: Sequence[str], rows: Rows, *, align: str
 def add_listing_table(
     page: TextLines, headers: Sequence[str], rows: Rows, *, align: str = "", spare: Sequence[str] = ()
 ) -> None:
-    """Add a table that scripts may read: in a pipe it has all columns, and one line for each row.
+    """Add a table that scripts can parse: piped output has all columns and one line per row.
 
-    On a screen, it may lose the `spare` columns, the first of them first, and then lists them.
+    On a narrow terminal, the columns named in `spare` are dropped in that order, and a note lists them.
     """
     heads: list[Cell] = [(each, LABEL) for each in headers]
     align = align.ljust(len(headers), "<")
@@ -96,7 +96,7 @@ def print_table(
 def _add_fitted_table(
     page: TextLines, heads: Sequence[Cell], rows: Rows, align: str, indent: int, spare: Sequence[int] = ()
 ) -> Sequence[int]:
-    """Add the first layout that fits, and return the columns that it leaves out."""
+    """Add a table in the best layout that fits the screen; return the indexes of the dropped columns."""
     table = [heads, *rows] if heads else rows
     for layout, hidden in _fitting_layouts(table, align, page.width - indent, spare):
         _add_rows(page, table, align, indent, layout)
@@ -133,9 +133,9 @@ def _column_widths(table: Rows) -> list[int]:
 
 
 def _min_column_widths(table: Rows, align: str) -> list[int]:
-    """Return the widths at which texts are still easy to read, and no word is broken.
+    """Return each column's smallest readable width, at which no word is broken.
 
-    Above figures, which are aligned to the right, the words of a header may stand below each other.
+    The header of a right-aligned column may wrap.
     """
     widths = _column_widths(table)
     for at, column in enumerate(zip(*table, strict=True)):
@@ -171,7 +171,7 @@ def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _La
 
 
 def _wrap_cell_to_lines(text: str, width: int) -> list[str]:
-    """Wrap a cell's text. A line after a line break in it starts with a mark."""
+    """Wrap a cell's text to `width`. Lines after a newline in the text start with `| `."""
     if cell_len(text) <= width and "\n" not in text:
         return [text]
     first, *further = text.split("\n")

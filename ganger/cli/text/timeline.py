@@ -18,7 +18,7 @@ _MAX_CHART_COLUMNS: Final = 65
 
 
 class ChartCharacters(NamedTuple):
-    """The characters of charts: `heights` fill a column from nothing to all of it."""
+    """The characters for text charts: `heights` go from an empty to a full cell, `bar` draws time bars."""
 
     heights: str
     bar: str
@@ -61,7 +61,7 @@ def render_timeline(found: Timeline, signs: ChartCharacters = BLOCKS, screen: Sc
     )
     if found.held:
         page.add_blank_line()
-        _add_bars_of_jobs_on_nodes(page, found, signs)
+        _add_occupying_job_bars(page, found, signs)
     for note in found.notes:
         page.add_blank_line()
         page.add_line((note, FAINT))
@@ -79,7 +79,11 @@ def _title_text(timeline: Timeline) -> str:
 def _amounts_by_charted_resource(
     timeline: Timeline,
 ) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
-    """Yield GPU cards if they differ, devices, then cpu and memory, if a node or a Pod had any."""
+    """Yield the name and time series of each resource to chart: devices first, then cpu and memory.
+
+    Resources that are always zero are skipped. Physical GPU cards come first, if their count differs from the
+    GPU resources.
+    """
     if any(each.gpus_differ_from_resources for each in timeline.moments):
         yield GPU_CARDS, [each.gpus or _ZERO_AMOUNTS for each in timeline.moments]
     used = {
@@ -122,7 +126,7 @@ def _add_chart(
 
 
 def _add_chart_lines(page: TextLines, label: str, rows: Iterable[str], style: str) -> None:
-    """Add the lines of a chart. The label stands at the top, the height that it names."""
+    """Add the lines of a chart, with the label to the left of the top line."""
     for row in rows:
         page.add_raw_line(Text.assemble((label.rjust(_LABEL_WIDTH - 1), FAINT), " ", (row, style)))
         label = ""
@@ -152,7 +156,7 @@ def _format_short_amount(resource: str, amount: float) -> str:
 
 
 def _format_rounded(amount: float, unit: int) -> str:
-    """`amount / unit`, with one decimal if it is small, in thousands if it is large."""
+    """Format `amount / unit` briefly: `2.5`, `120` or `150k`."""
     if amount >= 100_000 * unit:
         return f"{round(amount / unit / 1_000)}k"
     return f"{amount / unit:.1f}".removesuffix(".0") if amount < 10 * unit else str(round(amount / unit))
@@ -194,12 +198,12 @@ def _add_attempt_marks(page: TextLines, timeline: Timeline) -> None:
 
 
 def _column_of_attempt(timeline: Timeline, attempt: AttemptInTime) -> int:
-    """The column of the last moment that is not after `attempt`."""
+    """Return the index of the chart column in which a scheduling attempt falls."""
     return max(sum(each.time <= attempt.time for each in timeline.moments) - 1, 0)
 
 
-def _add_bars_of_jobs_on_nodes(page: TextLines, timeline: Timeline, signs: ChartCharacters) -> None:
-    """Add the jobs that used most of what the object waited for, each with a bar for its time."""
+def _add_occupying_job_bars(page: TextLines, timeline: Timeline, signs: ChartCharacters) -> None:
+    """Add a time bar for each of the largest jobs that occupied nodes which the waiting object could use."""
     begin, end = (parse_rfc3339(timeline.moments[place].time) for place in (0, -1))
     bars = [_draw_time_bar(each, begin, end, signs) for each in timeline.held]
     by_size = sorted(

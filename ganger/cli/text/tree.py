@@ -16,7 +16,7 @@ _PATH_MARK = ">"
 
 
 class _AlwaysShownGroups(NamedTuple):
-    """The groups that are always shown: the `path` to the cause, and the `target` of the explanation."""
+    """Groups that are never collapsed: the one asked about, and those on the path to the blocking group."""
 
     path: Sequence[str]
     target: str
@@ -29,7 +29,7 @@ class _AlwaysShownGroups(NamedTuple):
 
 
 def add_group_tree_table(page: TextLines, tree: TreeNode, *, path: Sequence[str], target: str) -> None:
-    """Add `tree` to `page`, with marks for the `path` to the cause."""
+    """Add a table of nested PodGroups, marking those on the path to the group that blocks scheduling."""
     rows = list(_subtree_rows(tree, _AlwaysShownGroups(path, target), depth=0))
     add_table(page, ("group", "needs", "has", "run", "fit", ""), rows, align="<<>>>~")
 

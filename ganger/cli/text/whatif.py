@@ -53,7 +53,7 @@ def render_whatif(
 ) -> Text:
     """Format a what-if result as text. With `all_waiting`, name each job that still waits.
 
-    If the question `needs_job` and there is none, the first line states that.
+    With `needs_job`, the first line warns if the manifests contain no job.
     """
     page, result = TextLines(screen), effects_on_other_jobs(whole)
     if needs_job and not whole.submitted:
@@ -97,20 +97,20 @@ def render_whatif(
 
 
 def kueue_admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
-    """Describe what Kueue would do with `outcomes`, which are among the admissions of `found`."""
+    """Return lines on Kueue's predicted admission decision for each Workload."""
     jobs = {each.workload: each.job for each in found.admissions if each.job}
     return [line for outcome in outcomes for line in _describe_admission(outcome, jobs)]
 
 
 def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
-    """Return the warnings and caveats of a what-if result. Only with `quoting` they quote a scheduler."""
+    """Return a what-if result's warnings and caveats; with `quoting`, they include scheduler messages."""
     return [
         *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
         *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
-        *map(_describe_below_minimum, found.below_minimum),
+        *map(_describe_gang_below_minimum, found.below_minimum),
         *map(_describe_taint_eviction, found.taint_evictions),
         *map(_describe_gated_gang, found.held),
-        *_cannot_tell_notes(found, quoting=quoting),
+        *_unknown_outcome_notes(found, quoting=quoting),
         *_dry_run_notes(found),
     ]
 
@@ -166,7 +166,7 @@ def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Itera
     reported = {each.group for each in for_good}
     for gang in drain.below_minimum:
         if gang.group not in reported:
-            yield f"{_describe_below_minimum(gang)}. That lasts until its new Pods run"
+            yield f"{_describe_gang_below_minimum(gang)}. That lasts until its new Pods run"
     if lost := [f"Pod/{each.pod}" for each in drain.evicted if not each.replaced]:
         verb = by_count(len(lost), "has", "have")
         yield f"kubectl drain needs --force: {join_truncated(lost, what='Pods')} {verb} no controller"
@@ -220,7 +220,7 @@ def _describe_admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> It
         yield f"{title} would wait for quota"
 
 
-def _cannot_tell_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
+def _unknown_outcome_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
     if result.unread_pods:
         yield "No Pods of other namespaces were read. If there are any, the nodes have less free capacity"
     if refused := [each for each in result.not_judged if each.said]:
@@ -248,7 +248,7 @@ def _describe_simulated_period(result: WhatIf) -> str:
 
 
 def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
-    """Describe how the simulation without the change compares with the log."""
+    """Yield lines on how the baseline simulation (without the change) compares with recorded history."""
     if recorded is None:
         return
     upto = f"up to position {recorded.until.position} ({truncate_to_seconds(recorded.until.time)})"
@@ -272,7 +272,7 @@ def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
 
 
 def _affected_job_rows(result: WhatIf) -> Iterator[list[Cell]]:
-    """Yield each affected job's outcome without and with the change, except drained jobs."""
+    """Yield a table row per affected job, with its outcome without and with the change. Skip drained jobs."""
     job_of = {entity: job for job in result.jobs for entity in job.entities}
     by_job: dict[str, list[OutcomeDifference]] = {}
     for each in result.differences:
@@ -342,7 +342,7 @@ def _verdict_and_wait_text(course: EntityOutcome) -> str:
     return f"Started {when}, then {course.verdict}"
 
 
-def _describe_below_minimum(gang: BelowMinimum) -> str:
+def _describe_gang_below_minimum(gang: BelowMinimum) -> str:
     kind, field = ("groups", "minGroupCount") if gang.group.startswith(COMPOSITE) else ("members", "minCount")
     verb = by_count(gang.left, "is", "are")
     return (
@@ -358,7 +358,7 @@ def _describe_taint_eviction(eviction: TaintEviction) -> str:
 
 
 def _describe_gated_gang(gang: HeldOutcome) -> str:
-    """Describe whether a gang that another gang system gates would fit on the nodes."""
+    """Describe whether a gang that another system, such as Kueue, keeps waiting would fit on the nodes."""
     without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "there is no room")
     waits = f"Not simulated: {gang.system} keeps {gang.group} waiting"
     if gang.unknown and gang.affected:
@@ -406,7 +406,7 @@ def _describe_effects_on_other_jobs(result: WhatIf) -> str:
 
 
 def _effect_counts_clause(jobs: Sequence[JobDifference], result: WhatIf) -> str:
-    """Count the jobs by effect, as in `: 1 starts, 2 then wait`; empty without any."""
+    """Format how the change affects the jobs, as in `: 1 starts, 2 then wait`; empty if there are none."""
     waiting = {job for cause in result.waiting_by_cause for job in cause.jobs}
     counts = Counter(
         "in part" if job.effect == "starts" and job.job in waiting else job.effect for job in jobs
@@ -432,7 +432,7 @@ def _overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
 
 
 def _add_submitted_job(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str, Cell]]) -> None:
-    """Add the verdict of `job`, its causes, further `facts` with their labels, and its remedies."""
+    """Add a section on one submitted job: whether it would start, why not, and what would help."""
     page.add_line(_job_verdict_text(job), hang=4)
     causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
     rows: list[tuple[str, Cell]] = [("Because", clause) for each in causes[:1] for clause in each.clauses]

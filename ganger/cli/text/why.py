@@ -53,7 +53,7 @@ _MAX_NODES = 10
 def render_why(
     explanation: Explanation, *, level: int = 1, searched: bool = True, screen: Screen = PIPE
 ) -> Text:
-    """Format `explanation` with the details of `level`. `searched`: remedies were searched for."""
+    """Format a `ganger why` answer at a detail level. `searched` is False if remedies were not sought."""
     page = TextLines(screen)
     if level == 0:
         _add_headline_only_answer(page, explanation)
@@ -87,7 +87,7 @@ def _add_headline_only_answer(page: TextLines, answer: Explanation) -> None:
 
 
 def _add_scheduler_message(page: TextLines, answer: Explanation) -> None:
-    """Add the message of the scheduler, which is a quote, or else the note."""
+    """Add the scheduler's message, or ganger's own status note if there is none."""
     is_quote = bool(answer.summary) and page.screen.is_pipe
     page.add_with_prefix(Text("  "), Text(answer.summary or answer.note), wraps=not is_quote)
 
@@ -95,7 +95,7 @@ def _add_scheduler_message(page: TextLines, answer: Explanation) -> None:
 def _add_causes_and_remedies(
     page: TextLines, answer: Explanation, budget: LineBudget | None, *, searched: bool, exact: bool = False
 ) -> int:
-    """Add the headline, causes, quotes and remedies within `budget`. Return the omitted remedy count."""
+    """Add the headline, causes, quoted messages and remedies; return how many remedies did not fit."""
     is_whole = budget is None
     in_doubt, most = waits_or_may_not_run(answer), None if is_whole else page.scale_line_count(2)
     add_headline(page, answer)
@@ -140,7 +140,7 @@ def _add_answer_and_details(page: TextLines, answer: Explanation, level: int, *,
 
 
 def _add_detail_sections(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
-    """Add the status, why Pods do not fit, and the nodes; with `exact` times instead of ages."""
+    """Add the queue status, why Pods do not fit, and their nodes. `exact` prints timestamps, not ages."""
     if answer.job is None and not waits_or_may_not_run(answer):
         page.add_field_if_set("Then" if past else "Now", answer.note if answer.summary else "")
     _add_queue_and_wait_status(page, answer, past=past, exact=exact)
@@ -178,7 +178,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
     if explanation.lane != "unschedulable":  # there the note is more precise
         page.add_field_if_set("Tried when", describe_retry_triggers(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
-        page.add_field_if_set("Attempt", *_attempt_cells(explanation, explanation.attempt, exact=exact))
+        page.add_field_if_set("Attempt", *_attempt_text_parts(explanation, explanation.attempt, exact=exact))
     page.add_field_if_set("No details", explanation.not_repeated or "")
     if explanation.evicted is not None:
         page.add_field_if_set(*_eviction_label_and_text(explanation, explanation.evicted, exact=exact))
@@ -226,7 +226,7 @@ def _add_jobs_ahead_in_queue(page: TextLines, position: QueuePlace) -> None:
         page.add_line("    ", (f"and {position.place - 1 - len(rows)} more", FAINT))
 
 
-def _attempt_cells(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
+def _attempt_text_parts(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
     when = format_past_time(answer, attempt.time, exact=exact).removeprefix("at ")
     return (
         f"{attempt.number} at position {attempt.position}, {when}",
@@ -280,7 +280,7 @@ def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
 
 
 def _refused_pod_shapes_to_print(explanation: Explanation) -> tuple[Shape, ...]:
-    """Return all Pod shapes; in a tree of groups only those of the cause."""
+    """Return the sets of identical unschedulable Pods; for nested groups, only the set that blocks them."""
     if explanation.cause is None or explanation.tree is None:
         return explanation.shapes
     return tuple(shape for shape in explanation.shapes if shape.pods == explanation.cause.pods)
@@ -291,7 +291,7 @@ def _count_and_names_text(names: tuple[str, ...]) -> str:
 
 
 def _add_why_pods_do_not_fit(page: TextLines, shape: Shape, *, printed: str, fitted: int) -> None:
-    """Add why a set of equal Pods does not fit. Omit their message if it was `printed` already."""
+    """Add why a set of identical Pods does not fit. Skip the scheduler's message if already printed."""
     pods = f": {join_truncated(shape.pods)}" if len(shape.pods) > 1 else ""
     page.add_line("  ", (detail_lines.no_fit_line(shape, join_truncated(shape.pods)), LABEL), pods)
     if shape.message.partition(". ")[0] not in printed:
@@ -320,7 +320,7 @@ def _filter_reason_row(reason: Reason) -> list[Cell]:
 
 
 def _resource_row(figures: Figures, *, elsewhere: bool) -> list[Cell]:
-    """The row of one resource; `elsewhere`: also what is free on nodes that the Pod may not use."""
+    """Return a table row of a resource's requested and free amounts; `elsewhere` adds ineligible nodes."""
     others = "0" if figures.free_elsewhere is UNSET else figures.free_elsewhere
     quantities = (figures.asked, figures.free_on_best_node, figures.free_in_cluster, others)
     asked, best, in_cluster, others = (readable_quantity(figures.name, each) for each in quantities)

@@ -46,14 +46,14 @@ def _topology_domain_row(each: Placement) -> list[Cell]:
 
 
 def add_node_overview(page: TextLines, look: NodeOverview) -> None:
-    """Add the nodes as they were when a Pod was tried, and the verdicts on them."""
+    """Add a table of the nodes' free resources and filter results at a Pod's scheduling attempt."""
     page.add_blank_line()
     where = "" if look.where is None else f" of {look.where}"
     nodes = "the only node" if look.total_nodes == 1 else f"the {look.total_nodes} nodes"
     page.add_line("  ", (look.pod, LABEL), f" {requests_line(look)}; {nodes}{where} when it was tried:")
     headers = ("nodes", "which", *(f"{name} free" for name in look.requests), "verdict")
     sides = ">" * len(look.requests)
-    add_table(page, headers, list(map(_alike_nodes_row, look.alike)), align=f">~{sides}~", indent=4)
+    add_table(page, headers, list(map(_similar_nodes_row, look.alike)), align=f">~{sides}~", indent=4)
     if look.chosen is not None:
         page.add_line("    ", _describe_chosen_node(look))
     if look.nodes:
@@ -70,7 +70,7 @@ def _describe_chosen_node(look: NodeOverview) -> str:
     return f"{choice}; {second_best_node_text(look.second_best)}"
 
 
-def _alike_nodes_row(group: AlikeNodes) -> list[Cell]:
+def _similar_nodes_row(group: AlikeNodes) -> list[Cell]:
     return [
         str(group.count),
         join_truncated(group.nodes, most=3),
@@ -101,7 +101,7 @@ def _node_verdict_row(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
 
 
 def add_preemption_tables(page: TextLines, preemption: Preemption) -> None:
-    """Add the candidates for preemption, most important first, and the candidate nodes of a single Pod."""
+    """Add tables of the possible preemption victims and, for a single Pod, of the candidate nodes."""
     if preemption.units:
         page.add_blank_line()
         page.add_line("  ", ("Candidates for preemption", LABEL), ", most important first")

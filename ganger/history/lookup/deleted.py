@@ -32,7 +32,7 @@ _BINDINGS: Final = (PodBound.__name__, PodPlaced.__name__)
 
 
 class DeletedObject(NamedTuple):
-    """A Pod or a group which is gone. `group` is the key of a Pod's group, if the log has that."""
+    """A deleted Pod or group. `group` is the key of a Pod's PodGroup, if the log has its creation."""
 
     kind: Kind
     key: str
@@ -44,7 +44,7 @@ class DeletedObject(NamedTuple):
 def find_deleted_by_name(
     cluster: Cluster, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
 ) -> Iterator[DeletedObject]:
-    """Yield objects deleted before `state` with `part` in their name: groups first, newest first."""
+    """Yield deleted Pods and groups whose name contains the text `part`: groups first, newest first."""
     for kind in kinds:
         present = records_of(state, kind.name)
         keys = cluster.log.search_object_keys(kind.name, part, page=MAX_DELETED, newest_first=True)
@@ -80,9 +80,9 @@ def _was_group_created(log: EventLog, group: str, until: int) -> bool:
 
 
 def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
-    """The position before the deletion of an object began. `last` is the last position which has it.
+    """Return the log position just before an object's deletion began; `last` is where it last exists.
 
-    An API server marks a Pod before it removes it. A group loses its members first.
+    A Pod's deletion begins with its deletionTimestamp, and a group's when its members start to end.
     """
     events = log.history(
         f"{kind.name}/{key}", after=log.position_before_start(), until=last, newest_first=True
@@ -99,7 +99,7 @@ def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> 
 
 
 def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
-    """The event with which the deletion of `job` began; None if the log has no earlier state of it."""
+    """Return the first log event of a job's deletion; None if the log never saw the job before that."""
     began = None
     for stored in log.history(job.subject, until=until, newest_first=True):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload

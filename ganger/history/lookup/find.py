@@ -17,7 +17,7 @@ MAX_CANDIDATES: Final = 10
 
 
 class FoundObject(NamedTuple):
-    """An object that matches a name. `asked` is the job through which it matched, such as `job/llama`."""
+    """An object found by name. If it was found through its job, `asked` names that, as in `job/llama`."""
 
     kind: Kind
     key: str
@@ -30,7 +30,7 @@ class FoundObject(NamedTuple):
 
 
 def key_with_namespace_fallback(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
-    """Return the key in `namespace`; if it never had this name, the key in the only other one with it."""
+    """Return an object's key in `namespace`, or, if it never existed there, in the only namespace with it."""
     key = kind.key_of(namespace, name)
     others = namespaces_with_name(state, kind, name)
     if len(others) != 1 or namespace in others or next(object_history(cluster, kind, key, limit=1), None):
@@ -46,7 +46,7 @@ def namespaces_with_name(state: State, kind: Kind, name: str) -> list[str]:
 
 
 def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
-    """The error for an object that does not exist, with the namespaces that have one of its name."""
+    """Build a NotFound error that lists the namespaces in which an object of that name does exist."""
     name = key.rpartition("/")[2]
     elsewhere = namespaces_with_name(state, kind, name)
     error = not_found_error(kind, name)

@@ -12,10 +12,10 @@ from ganger.worker.cluster import Cluster
 def top_level_job_of(
     cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLookup | None = None
 ) -> Ref:
-    """The highest owner of `record`; without one, the root of its groups, or else the Pod itself.
+    """Return the top owner of a Pod or group; without one, its root group, or else the Pod itself.
 
-    A group without an owner belongs to the job that has made all of its Pods. A copy of the cluster needs
-    its own `makers`.
+    A group without an owner belongs to the job that created all of its Pods. For a copy of the cluster, pass
+    that copy's owner lookup as `makers`.
     """
     ownership = ownership_index_for(state, makers or OwnerLookup.for_cluster(cluster), record.namespace)
     if (node := ownership.node_of.get(record.subject)) is not None:
@@ -39,7 +39,7 @@ def top_level_job_of(
 
 
 def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
-    """Return the jobs of all Pods and groups, and the jobs that have none, sorted by key."""
+    """Return all top-level jobs, also those without Pods, sorted by namespace and name."""
     jobs: set[Ref] = set()
     for place in namespaces_in(state) if namespace is None else [namespace]:
         ownership = ownership_index_for(state, OwnerLookup.for_cluster(cluster), place)

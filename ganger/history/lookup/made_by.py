@@ -22,12 +22,11 @@ _MAX_DELETED_PODS: Final = 100
 def find_gangs_and_pods_of_job(
     cluster: Cluster, state: State, workload: str, name: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
-    """The gangs and single Pods of a workload, those that wait first: of a Pod in a group, the whole gang.
+    """Return a job's gangs and single Pods, waiting ones first; deleted ones only if no others exist.
 
-    `workload` is a kind in singular, plural or short. If `namespace` has none, another one will do if no
-    third has some, unless `only` is set. Raises NotFound if there are none, with the namespaces that have
-    some, or else with similar names; also if nothing is known of such a kind. Deleted objects count where
-    no others are left.
+    `workload` is the job's kind: singular, plural or short. Unless `only` is set, a job in another namespace
+    is found too, if just one namespace has it. Raises NotFound for an unknown kind or no match; the error
+    suggests other namespaces or similar names.
     """
     kind = normalize_kind(workload)
     job_name = f"{kind}/{name}"
@@ -64,7 +63,7 @@ def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -
 
 
 def find_by_partial_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
-    """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
+    """Return the gangs and single Pods of jobs whose name contains `part` (or `namespace/part`)."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
     for record, maker in OwnerLookup.for_cluster(cluster).pair_with_owners(records):
@@ -80,7 +79,7 @@ def is_workload_kind(word: str) -> bool:
 
 
 def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
-    """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
+    """Return the well-known workload kinds, plus the kinds of the owners of these Pods and groups."""
     owners = {
         owner.kind.lower()
         for _, each in OwnerLookup.for_cluster(cluster).pair_with_owners(records)
@@ -102,7 +101,7 @@ def _similar_workloads_hint(cluster: Cluster, records: Sequence[Pod | Group], ki
 def _find_deleted_gangs_of_job(
     cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
 ) -> list[FoundObject]:
-    """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
+    """Return a job's deleted gangs and single Pods. Finds only those whose name contains the job's."""
     gone = find_deleted_by_name(cluster, state, name, namespace)
     return deleted_gangs_and_lone_pods(
         [

@@ -39,14 +39,14 @@ NameMatch: TypeAlias = Ref | list[FoundObject]
 
 
 class JobFinder:
-    """Finds jobs by name: first in `namespace`, then elsewhere unless `only`. Raises NotFound."""
+    """Finds jobs by name in `namespace`, then in all others unless `only` is set. Raises NotFound."""
 
     def __init__(self, cluster: Cluster, state: State, namespace: str, *, only: bool) -> None:
         self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
         self._readers = readers_in(state)
 
     def find_of_kind(self, kind: str, name: str) -> NameMatch:
-        """The job `kind/name`. `kind` is in singular, plural or short."""
+        """Find the job `kind/name`, or else its Pods and groups. `kind` may be plural or a short name."""
         short = (each.declared.kind for each in self._readers.values() if kind in each.declared.kind.short)
         kind = next((each.singular for each in short if not is_workload_kind(kind)), kind)
         word = normalize_kind(kind)
@@ -55,14 +55,14 @@ class JobFinder:
         ):
             return found[0]
         try:
-            return self._common_job_or_objects(
+            return self._shared_owner_or_matches(
                 find_gangs_and_pods_of_job(self._cluster, self._state, kind, name, self._namespace, only=True)
             )
         except NotFound:
             if not self._only and len(found := self._find_in_all_namespaces(word, name)) == 1:
                 return found[0]
         try:
-            return self._common_job_or_objects(
+            return self._shared_owner_or_matches(
                 find_gangs_and_pods_of_job(
                     self._cluster, self._state, kind, name, self._namespace, only=self._only
                 )
@@ -72,7 +72,7 @@ class JobFinder:
                 return found[0]
             raise (
                 self._find_missing_rbac_error(kind, name)
-                or self._not_found_error_or_none(kind, name)
+                or self._not_found_error_with_hints(kind, name)
                 or error
             ) from None
 
@@ -87,9 +87,9 @@ class JobFinder:
             raise NotFound(text, name=name, kind=kind) from None
 
     def find_of_any_kind(self, text: str) -> NameMatch:
-        """Return the job or the objects that `text` names, exactly or in part.
+        """Return the job, or the Pods and groups, whose name equals or contains `text`.
 
-        The exact name of a Pod or a group counts before that of a job whose object was not read.
+        A Pod or group with exactly this name wins over a job that is known only as an owner of Pods.
         """
         exact = self._top_level_jobs_matching(self._namespace, lambda name: name == text)
         read = [node.ref for node in exact if node.read is not None]
@@ -111,10 +111,10 @@ class JobFinder:
             ):
                 raise
             return _require_single_job(text, jobs)
-        return matches if is_taken else self._better_job_or_objects(matches, text)
+        return matches if is_taken else self._prefer_job_over_matches(matches, text)
 
-    def _better_job_or_objects(self, matches: list[FoundObject], text: str) -> NameMatch:
-        """Return a job that matches `text` better than `matches`: their owner, or a nearer one."""
+    def _prefer_job_over_matches(self, matches: list[FoundObject], text: str) -> NameMatch:
+        """Return `matches`, or a job that fits `text` better: their owner, or one in our namespace."""
         place = Ref.parse(matches[0].subject)
         if place.name == text and place.namespace in ("", self._namespace):
             return matches
@@ -130,8 +130,8 @@ class JobFinder:
                 return jobs[0]
         return matches
 
-    def _common_job_or_objects(self, matches: list[FoundObject]) -> NameMatch:
-        """Return the one job of all `matches`, else `matches`. Pods of a TrainJob name it only by a label."""
+    def _shared_owner_or_matches(self, matches: list[FoundObject]) -> NameMatch:
+        """Return the job that owns all `matches` (also by label, as a TrainJob does), else `matches`."""
         records = [self._pod_or_group_of(each) for each in matches]
         jobs = {each and top_level_job_of(self._cluster, self._state, each) for each in records}
         job = jobs.pop()
@@ -145,7 +145,7 @@ class JobFinder:
         return ownership_index_for(self._state, OwnerLookup.for_cluster(self._cluster), namespace).jobs
 
     def _jobs_named(self, word: str, name: str, namespace: str) -> list[Ref]:
-        """The jobs with this name, the one of exactly this kind first."""
+        """Return the jobs with this name whose kind matches `word`; an exact match of the kind first."""
         nodes = [node for node in self._jobs_of_kind(word, namespace) if node.ref.name == name]
         return [
             node.ref for node in sorted(nodes, key=lambda node: normalize_kind(node.owner.qualified) != word)
@@ -168,7 +168,11 @@ class JobFinder:
         return [node for node in nodes if not any(fits(above.ref.name) for above in node.owner_chain[1:])]
 
     def _jobs_with_text_in_name(self, text: str) -> list[Ref]:
-        """The nearest jobs with `text` in their name: exact names first, and deleted jobs last."""
+        """Return the jobs whose name contains `text`, from the first search that finds any.
+
+        The order is: the finder's namespace, all namespaces, deleted jobs. An exact name of an existing job
+        wins.
+        """
         for places in [self._namespace], [] if self._only else namespaces_in(self._state):
             if found := [
                 node.ref
@@ -182,7 +186,7 @@ class JobFinder:
     def _deleted_jobs(
         self, name: str, word: str | None, namespace: str | None, *, in_part: bool = False
     ) -> list[Ref]:
-        """Return the deleted jobs with this name; `word` limits the kind."""
+        """Return the deleted jobs with this name, of the kind `word` (None: of any kind)."""
         log = self._cluster.log
         deleted: list[Ref] = []
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
@@ -201,7 +205,7 @@ class JobFinder:
         )
 
     def _find_missing_rbac_error(self, kind: str, name: str) -> NotFound | None:
-        """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
+        """Build a NotFound naming the RBAC rule needed to read jobs of `kind`; None if none is missing."""
         word = normalize_kind(kind)
         declared = next(
             (each.declared for key, each in self._readers.items() if normalize_kind(key) == word), None
@@ -214,8 +218,8 @@ class JobFinder:
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         return NotFound(f"{text}, and {unread.plural} were not read: {rule}", name=name, kind=kind)
 
-    def _not_found_error_or_none(self, kind: str, name: str) -> NotFound | None:
-        """An error which names jobs that may have been meant; None if none of those was read."""
+    def _not_found_error_with_hints(self, kind: str, name: str) -> NotFound | None:
+        """Build a NotFound that suggests similar jobs; None if no job of this `kind` was read."""
         word = normalize_kind(kind)
         read = (
             each
@@ -235,7 +239,7 @@ class JobFinder:
 
 
 def _word_matches_kind(qualified: str, word: str | None) -> bool:
-    """Whether `word` can mean this kind. `job` means that of Volcano, too."""
+    """Return whether the user's `word` names this kind. `job` also matches Volcano's Job; None, all."""
     return word in (None, normalize_kind(qualified), qualified.partition(".")[0].lower())
 
 

@@ -38,12 +38,13 @@ _SHORT_NAME_CUTOFF: Final = 0.65
 def find_by_partial_name(
     cluster: Cluster, state: State, text: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
-    """The one object that `text` names: exactly, or as the only one with this part in its name.
+    """Find the one Pod, group or Node whose name equals or contains `text`.
 
-    A group counts before its members, the given namespace before others, and Nodes last; with `only` no other
-    namespace counts. Several are found only if they are all that a workload of this name has made: those that
-    wait come first. Raises NotFound, which lists the candidates, if there are others, or else similar names.
-    Deleted Pods and groups count last, but their exact name, or that of their workload, counts before a part.
+    Groups win over their members, `namespace` over other namespaces (which `only` excludes), and Nodes come
+    last. Deleted Pods and groups are the last resort, unless `text` is exactly their name or their job's.
+
+    Several objects are returned, waiting ones first, only if all belong to a job named `text`. Otherwise
+    raises NotFound, which lists the ambiguous matches or similar names.
     """
     candidates = list(_searchable_objects(state))
     near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
@@ -84,7 +85,7 @@ def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
 
 
 def objects_with_similar_name(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
-    """Some objects which `text` may mean if it has a typing error, among the subjects that one `sees`."""
+    """Return a few objects whose name `text` may be a misspelling of. `sees` filters by visibility."""
     candidates = [each for each in _searchable_objects(state) if sees(each.subject)]
     return _drop_group_members(state, _filter_by_similar_name(candidates, text))[:MAX_CANDIDATES]
 
@@ -102,7 +103,7 @@ def _filter_by_similar_name(candidates: Sequence[_Named], text: str) -> list[_Na
 
 
 def _name_variants(found: FoundObject | Ref) -> set[str]:
-    """The name, its words, and the name without its last part: a Pod's name begins with that of its job."""
+    """Return a name, its words, and the name without its last `-` part (often a Pod's job)."""
     name = found.key.rpartition("/")[2]
     return {name, name.rpartition("-")[0], *(word for word in name.split("-") if word.isalpha())}
 
@@ -110,7 +111,7 @@ def _name_variants(found: FoundObject | Ref) -> set[str]:
 def _select_unambiguous_matches(
     cluster: Cluster, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
 ) -> list[FoundObject]:
-    """Return the `candidates` that `text` names; nothing if none has it in its name."""
+    """Return the best match for `text` among `candidates`, if any. Raises NotFound if ambiguous."""
     for matches in (
         [each for each in candidates if each.key.rpartition("/")[2] == text],
         _filter_by_name_substring(candidates, text),
@@ -121,7 +122,7 @@ def _select_unambiguous_matches(
             outermost = _drop_group_members(state, some)
             if len(outermost) == 1:
                 return outermost
-            if outermost and (made := _pods_if_all_of_named_job(cluster, state, outermost, text)):
+            if outermost and (made := _matches_if_all_owned_by_job(cluster, state, outermost, text)):
                 return made
             if outermost and (group := _find_missing_pod_group(state, outermost)):
                 if _has_unreadable_min_count(state, state.pods[outermost[0].key]):
@@ -146,7 +147,7 @@ def _has_exact_name(cluster: Cluster, state: State, matches: Sequence[FoundObjec
 
 
 def _deleted_objects_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
-    """The deleted objects that `text` names: exactly, else as their workload."""
+    """Return the deleted objects named exactly `text`, else those of the job named `text`."""
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
         return _single_deleted_match(exact, text)
     return deleted_gangs_and_lone_pods(
@@ -155,7 +156,7 @@ def _deleted_objects_named(gone: Sequence[DeletedObject], text: str) -> list[Fou
 
 
 def _single_deleted_match(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
-    """`meant` without the members of its groups. Raises NotFound if several are left."""
+    """Return the one deleted match, if any, preferring a group to its Pods. Raises NotFound if many."""
     groups = {each.key for each in meant if each.kind is POD_GROUP}
     found = [FoundObject(each.kind, each.key, "") for each in meant if each.group not in groups]
     if len(found) > 1:
@@ -164,19 +165,19 @@ def _single_deleted_match(meant: Sequence[DeletedObject], text: str) -> list[Fou
 
 
 def _find_missing_pod_group(state: State, found: Sequence[FoundObject]) -> str | None:
-    """The one group that all of `found` name as theirs, if the State does not have it."""
+    """Return the PodGroup that all these Pods refer to, if it does not exist; else None."""
     groups = {state.pods[each.key].group if each.kind is POD else None for each in found}
     group = groups.pop()
     return None if groups or group is None or group in state.groups else str(group)
 
 
 def _has_unreadable_min_count(state: State, pod: Pod) -> bool:
-    """Whether the missing group of `pod` needs no object, but its Pods give no minimum that can be read."""
+    """Return whether the Pod's gang is declared only on its Pods, which give no valid minimum size."""
     entity = state.entity_of(pod)
     return entity is not None and entity.gate is not None and entity.gate.plugin == OWN_PLUGIN
 
 
-def _pods_if_all_of_named_job(
+def _matches_if_all_owned_by_job(
     cluster: Cluster, state: State, matches: Sequence[FoundObject], name: str
 ) -> list[FoundObject]:
     if len({each.key.partition("/")[0] for each in matches}) > 1 or any(

@@ -26,7 +26,7 @@ _KINDS: Final = (*_PRIMARY_KINDS, *(kind for kind in KINDS if kind not in _PRIMA
 
 
 class SearchResult(NamedTuple):
-    """An object which was found. `owner` is the workload with the text in its name, or empty."""
+    """A search hit. `owner` names the owning job if the search matched that job's name; else empty."""
 
     subject: str
     presence: Literal["exists", "deleted or missing", "created later"]
@@ -36,18 +36,18 @@ class SearchResult(NamedTuple):
 def search_objects(
     cluster: Cluster, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
 ) -> list[SearchResult]:
-    """At most `limit` objects for `[kind/][namespace/]part`, groups first, without the members of those.
+    """Search objects by `[kind/][namespace/]part`, and return at most `limit`, groups first.
 
-    If some have exactly this name, only they count. The same applies next for the names of workloads.
-    Only the subjects that the user `sees` are searched.
+    Members of a matching group are omitted. An exact object name hides all other matches; failing that, so
+    does an exact job name. `sees` filters out the objects that the user may not see.
     """
     matches = _matching_objects(cluster, state, text.lower(), sees)
     jobs = (
         []
-        if any(not each.asked and _key_ends_with_name(each.key, text.lower()) for each in matches)
+        if any(not each.asked and _key_has_exact_name(each.key, text.lower()) for each in matches)
         else _matching_jobs(cluster, state, text.lower(), sees)
     )
-    if exact := [job for job in jobs if _key_ends_with_name(job.key, _split_kind_prefix(text.lower())[1])]:
+    if exact := [job for job in jobs if _key_has_exact_name(job.key, _split_kind_prefix(text.lower())[1])]:
         return [SearchResult(job.subject, "exists", "") for job in exact[:limit]]
     subjects = {each.subject for each in matches}
     outermost = (each for each in matches if not subjects & _enclosing_groups(cluster, state, each))
@@ -57,7 +57,7 @@ def search_objects(
 
 
 def _matching_jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
-    """The jobs whose objects were read, with `text` in their name. The others are found by their Pods."""
+    """Return the top-level jobs whose name contains `text`, except those known only from their Pods."""
     kind, part = _split_kind_prefix(text)
     if kind is not None or not state.read_objects:
         return []
@@ -84,17 +84,17 @@ def _matching_objects(
         for one in ([kind] if kind else _KINDS)
         for each in _objects_with_name_part(cluster, state, one, part, sees)
     ]
-    exact = [each for each in named if _key_ends_with_name(each.key, part)]
+    exact = [each for each in named if _key_has_exact_name(each.key, part)]
     if exact or kind:
         return exact or named
     owned = [each for each in find_by_partial_owner_name(cluster, state, part) if sees(each.subject)]
-    found = [each for each in owned if _key_ends_with_name(each.asked, part)] or [*named, *owned]
+    found = [each for each in owned if _key_has_exact_name(each.asked, part)] or [*named, *owned]
     once = {each.subject: each for each in found}
     return sorted(once.values(), key=lambda each: _KINDS.index(each.kind))
 
 
 def _split_kind_prefix(text: str) -> tuple[Kind | None, str]:
-    """The kind before a slash, and the rest. A workload can make objects of any kind."""
+    """Split `kind/rest`. The kind is None without a prefix, or if the prefix is a kind of job."""
     word, slash, rest = text.partition("/")
     if not slash:
         return None, text
@@ -107,7 +107,7 @@ def _split_kind_prefix(text: str) -> tuple[Kind | None, str]:
 def _objects_with_name_part(
     cluster: Cluster, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
 ) -> Iterator[FoundObject]:
-    """Yield matches from the log and the State, shortest first. A cut log's events do not name all."""
+    """Yield the objects in the log or the State whose name contains `part`, shortest name first."""
 
     def key_matches(key: str) -> bool:
         return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
@@ -121,7 +121,7 @@ def _objects_with_name_part(
         yield FoundObject(kind, key, "")
 
 
-def _key_ends_with_name(key: str, name: str) -> bool:
+def _key_has_exact_name(key: str, name: str) -> bool:
     return f"/{key}".endswith(f"/{name}")
 
 

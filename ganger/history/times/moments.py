@@ -24,10 +24,10 @@ _MAX_DAYS = 36_500
 
 
 class Moment(NamedTuple):
-    """A position, and the time for which its State is shown, in microseconds.
+    """A log position, and the time in microseconds at which its State is viewed.
 
-    For a position, that is the time of its event; for a time, the time itself. So a backoff may be over in
-    one case and not in the other.
+    `now` is the time that the user gave, or else that of the event at `position`. It decides, for example,
+    whether a backoff has expired.
     """
 
     position: int
@@ -37,7 +37,7 @@ class Moment(NamedTuple):
 def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
     """Resolve a log position, a time or an age. Raises ValueError if invalid, Expired for the future.
 
-    Raises Expired for a time before the log begins, too, unless it `may_precede` it, as the start of a range.
+    A time before the log begins raises Expired too, unless `may_precede` is set (for the start of a range).
     """
     if text.isascii() and text.isdecimal():
         return Moment(int(text), _time_at_position(cluster, int(text)))
@@ -65,9 +65,10 @@ def is_position_time_or_age(text: str) -> bool:
 
 
 def human_time_to_rfc3339(cluster: Cluster, text: str) -> str | None:
-    """A time as people write it, in RFC 3339; None if it is of another form. Raises ValueError.
+    """Convert a time such as `yesterday 14:30` to RFC 3339; None if it is in no such format.
 
-    A day without a year is one of the log if possible, also if the log ended years ago.
+    A date without a year gets a year that the log covers, if possible. Raises ValueError for an impossible
+    date or time.
     """
     now = cluster.clock.now()
     meant = parse_human_time(text, _to_utc_datetime(now), UTC)

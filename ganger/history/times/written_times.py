@@ -28,10 +28,10 @@ AGE: Final = re.compile(f"-?(?:{duration_part_pattern(UNITS_WITH_DAYS)})+")
 def parse_human_time(
     text: str, now: datetime, zone: tzinfo | None = None, *, last_day: date | None = None
 ) -> datetime | None:
-    """The time that `text` names in `zone`, or else in that of this machine; None if it is of another form.
+    """Parse a time such as `yesterday 14:30` in `zone` (default: local); None for other formats.
 
-    A time without a day is the last one that was. A day without a year is the last one up to `last_day`, or
-    else up to today. Raises ValueError for a day or time that does not exist.
+    A time without a date means its most recent occurrence. So does a date without a year, up to `last_day`
+    (default: today). Raises ValueError for an impossible date or time.
     """
     words = " ".join(text.lower().replace(",", " ").split())
     if ago := _AGO.fullmatch(words):

@@ -48,7 +48,7 @@ _CONTROLLER_FIELDS: Final = frozenset(
 
 
 class Transformation(NamedTuple):
-    """A Kueue resource transformation: a unit of `input` counts as `outputs`, times `multiply_by`."""
+    """A Kueue resource transformation: maps requests for the resource `input` to quota in `outputs`."""
 
     input: str
     outputs: Mapping[str, Fraction]
@@ -123,7 +123,7 @@ class KueueConfiguration:
         return replace(load, jobs=tuple(with_quota_requests(*each) for each in enumerate(load.jobs)))
 
     def _requests_for_quota(self, requests: Mapping[str, int], *, is_recorded: bool) -> dict[str, int]:
-        """Apply exclusions, then transformations. Outputs can cancel each other, but no own request."""
+        """Apply Kueue's exclusions and transformations. Negative outputs never reduce a direct request."""
         requested = {
             name: Fraction(amount, _base_units_per_unit(name))
             for name, amount in requests.items()

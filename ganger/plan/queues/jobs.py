@@ -38,7 +38,7 @@ def ungroup_kueue_gangs(load: Load) -> Load:
 
 
 class QueuedJobs:
-    """Builds Workloads and admitted jobs. `templates` are the load's, then those that admissions made."""
+    """Converts simulated jobs to Kueue Workloads and applies admissions, which extend `templates`."""
 
     def __init__(self, load: Load) -> None:
         self.templates = list(load.templates)
@@ -50,7 +50,7 @@ class QueuedJobs:
         self._patched: dict[bytes, int] = {}
 
     def workload_of(self, job: LoadJob, number: int) -> KueueWorkload:
-        """Build the job's Workload. Without its own pod sets, it has one for each first Pod template."""
+        """Build the job's Kueue Workload. Pod sets default to one for each template of its initial Pods."""
         assert job.workload is not None
         sets = tuple(replace(each, min_count=None) for each in job.workload.pod_sets)
         if not sets:
@@ -101,7 +101,7 @@ class QueuedJobs:
         return replace(job, pods=tuple(map(patch_pods, job.pods)), later=tuple(map(patch_pods, job.later)))
 
     def unreclaimable_pod_counts(self, left: Mapping[int, int], sets: Sequence[KueuePodSet]) -> Counter[str]:
-        """Count the Pods of each pod set that still need quota, with `left` Pods of each template.
+        """Count the Pods of each pod set that still need quota. `left` counts remaining Pods by template.
 
         A JobSet returns the quota of a child Job only as a whole. Source: Kueue 0.19, ReclaimablePods.
         """

@@ -38,14 +38,14 @@ from ganger.plan.queues.objects import cluster_queue_and_blockers
 
 
 class JobCommand(NamedTuple):
-    """Kueue's order to start the job of Workload `key` with `flavors` by pod set; None: stop it."""
+    """Kueue's command to start a Workload's job with `flavors` by pod set, or to stop it (None)."""
 
     key: str
     flavors: Mapping[str, list[ResourceFlavor]] | None
 
 
 class SimulatedKueue:
-    """Kueue in virtual time. `versions` are its objects from each time on, first those at the start."""
+    """Simulates Kueue in virtual time. `versions` are (time, quota objects) pairs, oldest first."""
 
     def __init__(self, versions: Iterable[tuple[int, QuotaObjects]], delays: KueueDelays) -> None:
         (self._now, first), *later = versions
@@ -84,7 +84,7 @@ class SimulatedKueue:
     def add_running_workload(
         self, workload: KueueWorkload, labels: Mapping[str, Mapping[str, str]], since: int
     ) -> None:
-        """Reserve quota for a running Workload, even above the limit. `labels` are its nodes', by pod set."""
+        """Reserve quota for a running Workload, even over the limit. Node `labels` select its flavors."""
         self._lowest_priority = min(self._lowest_priority, workload.priority)
         tree, usage = self._draft.tree, Counter[FlavorResource]()
         if (queue := cluster_queue_and_blockers(tree, workload)[0]) is None:
@@ -109,12 +109,12 @@ class SimulatedKueue:
         self._draft.reserve(workload, QuotaReservation(cluster_queue=queue.name, usage=usage, since_us=since))
 
     def finish_workload(self, key: str, now: int) -> None:
-        """Release the quota, after its delay, of a job that has ended or is deleted."""
+        """Release the quota of a finished or deleted job, after the release delay."""
         self._preemptors.pop(key, None)
         self._finished.add(key)
         due = now + self._own_delays.pop(key, self._delays).release_us
         if key in self._holders:
-            self._evict_and_release_at(key, due)
+            self._evict_with_delayed_release(key, due)
         else:
             self._set_timer(now, lambda: None)  # a cycle: it may have been the head of a StrictFIFO queue
 
@@ -144,7 +144,7 @@ class SimulatedKueue:
         heappush(self._timers, (due, next(self._turn), timer))
 
     def _replace_quota_objects(self, objects: QuotaObjects) -> None:
-        """Rebuild for new objects. Admitted Workloads retain their quota, unless their queue is drained."""
+        """Switch to new queues and flavors. Admitted Workloads retain quota, unless their queue drains."""
         admitted, waiting = self._holders, list(chain(self._stopped, *self._backlogs.values()))
         self._draft = draft = QuotaDraft(QuotaTree(replace(objects, now_us=self._now)), None)
         self._contest, self._stopped = QuotaContest(draft), []
@@ -158,7 +158,7 @@ class SimulatedKueue:
         for key, workload in admitted.items():
             draft.add_usage(workload)
             if not workload.evicted and due_eviction_reason(objects, workload):
-                self._evict_and_release_at(key, self._now + self._delays.evict_us)
+                self._evict_with_delayed_release(key, self._now + self._delays.evict_us)
 
     def _reduce_quota_reservation(self, key: str, since: int, counts: Mapping[str, int]) -> None:
         holder = self._holders.get(key)
@@ -173,7 +173,7 @@ class SimulatedKueue:
                 )
         self._draft.release(holder)
         self._draft.reserve(holder, replace(held, usage=+usage))
-        self._requeue_later(held.cluster_queue)
+        self._schedule_cohort_requeue(held.cluster_queue)
 
     def _enqueue(self, workload: KueueWorkload) -> None:
         queue, stops = cluster_queue_and_blockers(self._draft.tree, workload)
@@ -201,7 +201,7 @@ class SimulatedKueue:
                 backlog.pin_preemptor_as_head()
                 for victim in (holder.key for holder, _ in bid.victims if holder.staying):
                     self._preemptors.setdefault(victim, Counter())[key] += 1
-                    self._evict_and_release_at(victim, self._now + self._delays.evict_us)
+                    self._evict_with_delayed_release(victim, self._now + self._delays.evict_us)
                     moved = True
             elif granted:
                 backlog.pop_admitted_head()
@@ -228,7 +228,7 @@ class SimulatedKueue:
         if self._holders.get(order.key) is admitted:  # else it has been evicted since
             self._orders.append(order)
 
-    def _evict_and_release_at(self, key: str, due: int) -> None:
+    def _evict_with_delayed_release(self, key: str, due: int) -> None:
         self._set_timer(due, self._release_quota, self._draft.evict(self._holders[key]))
 
     def _release_quota(self, leaving: KueueWorkload) -> None:
@@ -242,9 +242,9 @@ class SimulatedKueue:
             self._orders.append(JobCommand(key, None))
             self._returning.append(workload)
         assert leaving.reservation is not None
-        self._requeue_later(leaving.reservation.cluster_queue)
+        self._schedule_cohort_requeue(leaving.reservation.cluster_queue)
 
-    def _requeue_later(self, queue: str) -> None:
+    def _schedule_cohort_requeue(self, queue: str) -> None:
         if queue in self._roots and (root := self._roots[queue]) not in self._to_requeue:
             self._to_requeue.add(root)
             self._set_timer(self._now + self._delays.requeue_us, self._requeue_cohort_tree, root)
@@ -260,7 +260,7 @@ class SimulatedKueue:
 
 
 class KueueGate:
-    """Passes a run's jobs through Kueue. Admitted jobs refer to `templates`, which extend the load's."""
+    """Passes simulated jobs through Kueue's admission. `templates` includes those of admitted Pods."""
 
     def __init__(self, load: Load) -> None:
         self._load, self._jobs = load, QueuedJobs(load)
@@ -269,7 +269,7 @@ class KueueGate:
         self.templates, self.next_due = self._jobs.templates, self._kueue.next_timer_time
 
     def submit_job(self, job: LoadJob, number: int) -> bool:
-        """Hand a new job to Kueue; return True if it must wait. One with Pods on nodes need not."""
+        """Submit a job to Kueue; return True if it must wait for admission, which running jobs skip."""
         if job.workload is None or not self._load.queues:
             return False
         workload = self._workloads[number] = self._jobs.workload_of(job, number)
@@ -296,7 +296,7 @@ class KueueGate:
             self._kueue.finish_workload(workload.key, now)
 
     def advance_to(self, now: int) -> Iterator[tuple[int, LoadJob | None]]:
-        """Yield each job that starts now, as it was admitted; with None, it is evicted and waits again."""
+        """Run Kueue up to `now`. Yield (index, job) for each admission, and (index, None) for evictions."""
         for key, flavors in self._kueue.advance_to(now):
             number = int(key.rpartition("/")[2])
             job, sets = self._load.jobs[number], self._workloads[number].pod_sets

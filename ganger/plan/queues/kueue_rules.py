@@ -105,7 +105,7 @@ def validate_against_schema(value: Any, schema: Any, path: str) -> Iterator[Fiel
 
 
 def cross_field_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Yield the faults between the fields of a `spec` that has the right schema and valid quantities."""
+    """Yield errors for fields of `spec` that conflict. Its schema and quantities must be valid."""
     yield from _quota_faults(kind, spec)
     preemption, search = spec.get("preemption", {}), spec.get("flavorFungibility", {})
     policy = preemption.get("borrowWithinCohort", {}).get("policy", "Never")

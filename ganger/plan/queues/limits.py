@@ -65,7 +65,7 @@ def _unmodelled_settings(objects: QuotaObjects) -> Iterator[str]:
 def inadmissible_job_reasons(load: Load) -> dict[int, str]:
     """Return why each job would get no quota even if nothing else ran, by its index in `load.jobs`.
 
-    The reason is that of the last queues. Jobs in place are not listed, and none is without queues.
+    Reasons refer to the latest queue configuration. Running jobs are skipped. Empty if there are no queues.
     """
     jobs, reasons = QueuedJobs(load), {}
     times = [at for at, _ in jobs.versions]

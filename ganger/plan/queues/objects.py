@@ -31,7 +31,7 @@ _READERS: Final[dict[str, tuple[str, Callable[[ManifestSection], Any]]]] = {
 
 
 def quota_objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
-    """The objects when the load begins, and after each change. Raises CannotPlan for an invalid one."""
+    """Yield (time, Kueue's objects) at the start and after each change. Raises CannotPlan if invalid."""
     current: dict[str, dict[str, Any]] = {field: {} for field, _ in _READERS.values()}
     changes = sorted((each for each in load.queues if each.kind in _READERS), key=lambda each: each.at_us)
     since, last = load.begin_us, QuotaObjects()

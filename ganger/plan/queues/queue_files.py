@@ -55,10 +55,10 @@ def without_queues(load: Load) -> Load:
 
 
 def with_queues_from_file(load: Load, path: Path) -> tuple[Load, list[str]]:
-    """`load` with the objects in `path` for its whole time, and notes on what was not used.
+    """Return `load` with the Kueue objects in `path` applied from the start, and notes on skipped input.
 
-    Raises CannotPlan or BadRequest for a bad file. A job that can never be admitted, or whose flavors have no
-    nodes, is a fault of the file, unless the load's own queues have that fault, too.
+    Raises CannotPlan or BadRequest for an invalid file. A file is also rejected if it newly makes a job
+    inadmissible, or leaves it only flavors without nodes.
     """
     if all(job.workload is None for job in load.jobs):
         raise CannotPlan(f"--queues {path} would change nothing: no job is in a queue of Kueue")
@@ -122,7 +122,7 @@ class _QueueFile:
                         raise self.document_error(document, str(faults.not_found(field, name, rule)))
 
     def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
-        """Raise CannotPlan for the first job that can never be admitted, at the object that is to blame."""
+        """Raise CannotPlan for the first job that can never be admitted, citing the file and line."""
         for number, reason in hopeless.items():
             others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
             problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason}"
@@ -136,7 +136,7 @@ class _QueueFile:
         return self._read.location_of(self.objects.get(key, self._read.documents[0]), field)
 
     def document_error(self, document: Document, problem: str) -> CannotPlan:
-        """Build the error for `problem`. If that begins with a field's path, name the field's line."""
+        """Build a CannotPlan with file and line: that of the field, if `problem` begins with a field path."""
         metadata = document.value.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         what = f"{document.value.get('kind')} {name}: " if name else ""
@@ -192,7 +192,7 @@ class _QueueFile:
 
 
 def _spec_and_labels(document: Document) -> object:
-    """Return what must be equal in two copies of an object. Teams often repeat a flavor in their files."""
+    """Return an object's spec and labels, which must be equal if it is defined twice."""
     return document.value.get("spec", {}), document.value["metadata"].get("labels", {})
 
 
@@ -210,7 +210,7 @@ _EMBEDDING_FIELDS: Final = ("data", "managerConfig")
 class QueueDocuments:
     """The manifests in a `--queues` file or folder, in order, with an embedded Configuration extracted.
 
-    `unread` are the files of a folder that are no manifests, and have nothing of Kueue.
+    `unread` lists the folder's files that were skipped: unparsable, and without a Kueue apiVersion.
     """
 
     def __init__(self, path: Path) -> None:
@@ -236,7 +236,7 @@ class QueueDocuments:
             raise CannotPlan(f"no objects found in {path}")
 
     def location_of(self, document: Document, field: str = "") -> str:
-        """The file, and the line of `field` or of the nearest field above it that is there."""
+        """Return `FILE, line N` for a document's `field`, or for its nearest parent if it is absent."""
         line, text = document.line, self._texts[document.source].replace(b"\t", b" ")
         here = document.source, document.index
         neighbours = [each is document for each in self.documents if (each.source, each.index) == here]
@@ -294,9 +294,9 @@ def recorded_queue_set_name(load: Load) -> str | None:
 def loads_by_queue_set(
     load: Load, queue_sets: Sequence[str], note: Callable[[str], None]
 ) -> dict[str | None, Load]:
-    """Return the load under each `--queues` value (a path, "none", "recorded"); the key None: no queues.
+    """Return the load under each `--queues` value: a path, "none" or "recorded".
 
-    A file goes by its name, or by its path where the name could mean another set.
+    The key is the file's name, or its path if the name is ambiguous. The key None means no queues.
     """
     taken = Counter([_NO_QUEUES, RECORDED_QUEUES, *(Path(each).name for each in set(queue_sets))])
     loads: dict[str | None, Load] = {}
@@ -369,7 +369,7 @@ def nodeless_flavor_notes(load: Load) -> Iterator[str]:
 
 
 def first_job_with_nodeless_flavors(load: Load) -> tuple[int, str, str] | None:
-    """The first job for which no flavor of its queue has nodes: its index, one of these flavors, and why."""
+    """Return (index, flavor, reason) for the first job whose flavors all match no node; else None."""
     jobs = QueuedJobs(load)
     objects = jobs.versions[-1][1]
     if load.has_made_nodes or not (lacking := _flavors_without_nodes(load, objects)):
@@ -391,7 +391,7 @@ def first_job_with_nodeless_flavors(load: Load) -> tuple[int, str, str] | None:
 
 
 def _flavors_without_nodes(load: Load, objects: QuotaObjects) -> dict[str, str]:
-    """The flavors that queues use and no node belongs to: for each name, the name with the labels."""
+    """Map each flavor that a queue uses but no node matches to a text with its name and labels."""
     used = {
         name for queue in objects.cluster_queues.values() for each in queue.groups for name in each.flavors
     }

@@ -31,8 +31,8 @@ _CARRIED_TYPES: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdat
 """The event types in an observed cluster of which a window carries each object's newest."""
 
 
-def build_window_beginning(cluster: Cluster, position: int) -> LogStartWithEvents | None:
-    """The beginning of a window whose first event comes after `position`; None for the whole log.
+def build_start_with_older_events(cluster: Cluster, position: int) -> LogStartWithEvents | None:
+    """Return the State and older events that a log excerpt after `position` needs; None for a whole log.
 
     Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not
     contain the position.
@@ -56,7 +56,7 @@ def build_window_beginning(cluster: Cluster, position: int) -> LogStartWithEvent
 
 
 def build_window_start(state: State, chain_hash: bytes) -> LogStart:
-    """The start of a window at `state`, whose last event has `chain_hash`."""
+    """Build the start record of a log excerpt from its initial State and the last event's hash."""
     line = StateLine(
         at=state.at, format=FORMAT, position=state.position, state=encode_state(state)
     ).canonical_line
@@ -64,7 +64,7 @@ def build_window_start(state: State, chain_hash: bytes) -> LogStart:
 
 
 def align_range_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
-    """The position after which a window begins, and its last position; 0 and None: no limit."""
+    """Widen a range of log positions to whole batches. An open start gives 0, an open end None."""
     begin = 0 if since is None else batch_boundary_before(log, since)
     return begin, None if until is None else batch_boundary_after(log, until)
 
@@ -105,12 +105,12 @@ def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     positions.discard(0)
     if decided:
         positions.update(_binding_event_positions(log, state), _last_attempt_positions(log, state))
-        positions.update(_original_attempt_positions(log, sorted(positions)))
+        positions.update(_same_as_attempt_positions(log, sorted(positions)))
     return sorted(positions)
 
 
-def _original_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
-    """Yield the positions of the earlier attempts whose findings these events repeat."""
+def _same_as_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+    """Yield the positions of the earlier attempts that attempts at `positions` refer to by `same_as`."""
     for first in range(0, len(positions), PAGE):
         for event in log.events_at_positions(positions[first : first + PAGE]):
             if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
@@ -127,7 +127,7 @@ def _open_gap_event_positions(log: EventLog, position: int) -> Iterator[int]:
 
 
 def _newest_observation_positions(log: EventLog, state: State) -> Iterable[int]:
-    """Return the position of the newest observation of each sort, for each Pod and group.
+    """Return log positions of each Pod's and group's newest verdicts, advice, placement and update.
 
     A verdict that names no cause does not replace one that does.
     """
@@ -153,7 +153,7 @@ def _entity_attempt_positions(entity: Entity) -> set[int]:
 
 
 def _binding_event_positions(log: EventLog, state: State) -> Iterator[int]:
-    """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
+    """Return the log positions of each placed Pod's node assignment, attempt and later binding."""
     pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
     positions: dict[str, list[int]] = {}
     for subject, stored in log.events_with_their_subject(list(pods), until=state.position):

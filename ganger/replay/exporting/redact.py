@@ -74,11 +74,11 @@ def redact_log(
     until: int | None = None,
     progress: ProgressCallback | None = None,
 ) -> tuple[LogHead, dict[str, str]]:
-    """Write the events after `after` up to `until` or the head, with pseudonyms.
+    """Export the log's events from position `after` (exclusive) to `until`, with pseudonyms for names.
 
-    Returns the head, and the pseudonym of every piece of a name: `codes` with new ones. `carried` are the
-    positions of the events that a window carries. The frozen `log` is read twice from its first event on.
-    Raises CannotRedact, and CorruptLog where the log is broken.
+    Returns the head of the exported log, and the map from name parts to pseudonyms, which extends `codes`.
+    `carried` lists the positions of older events to include. The log is read twice, so it must not change.
+    Raises CannotRedact, or CorruptLog if the log is broken.
     """
     saved = _initial_state(log)
     if after <= saved.position:
@@ -114,7 +114,7 @@ def redact_log(
 
 
 def _custom_plugins_error(config: SchedulerConfigured, position: int) -> CannotRedact:
-    """Return the error for plugins of other packages: they read names, so pseudonyms change their answers."""
+    """Return the error that third-party plugins prevent redaction: pseudonyms change their results."""
     return CannotRedact(
         f"the configuration at position {position} enables {', '.join(sorted(config.added_plugins))}, which"
         " cannot read pseudonyms: a log with plugins of your own cannot be exported with --redact"
@@ -122,7 +122,7 @@ def _custom_plugins_error(config: SchedulerConfigured, position: int) -> CannotR
 
 
 def _initial_state(log: EventLog) -> State:
-    """The State before the first event. Raises CannotRedact unless the carried events lead to it."""
+    """Return the log's initial State. Raises CannotRedact if retained old events cannot rebuild it."""
     start = log.read_start()
     if start is None:
         return State()
@@ -154,7 +154,7 @@ def _unredactable_start_error(log: EventLog) -> CannotRedact:
 
 
 class _RedactedLog:
-    """The second pass: rewrites every event, folds it, and adds it to a new hash chain."""
+    """Rewrites each event of a log with pseudonyms, replays it, and builds a new hash chain."""
 
     def __init__(
         self, log: EventLog, saved: State, redactor: Redactor, after: int, carried: frozenset[int], last: int
@@ -179,7 +179,7 @@ class _RedactedLog:
         """Whether earlier rules made the batch. Where it differs, it is written without its texts."""
 
     def redacted_event_lines(self, progress: ProgressCallback | None) -> Iterator[bytes]:
-        """Yield the file's lines for the events after the beginning. This also sets `beginning`."""
+        """Yield one redacted line for each exported event. Also sets the attribute `beginning`."""
         for stored in self._log.retained_old_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             self._append_to_hash_chain(
@@ -187,16 +187,18 @@ class _RedactedLog:
             )
         self.head = LogHead(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
-            self.beginning = self._build_window_beginning()
+            self.beginning = self._build_start_with_older_events()
         checker = ChainChecker(self._log.head_before_start())
         for stored in self._log.read(self._begins, self._last):
             self._again.redecide_for_current_state()
             self._advice.recompute_for_current_state()
             envelope = checker.check(stored)
-            line = self._append_to_hash_chain(stored, envelope, self._redact_payload(stored, envelope.batch))
+            line = self._append_to_hash_chain(
+                stored, envelope, self._redact_and_verify_payload(stored, envelope.batch)
+            )
             fold(self._state, (EVENT_READER.decode_event(stored.type, line),))
             if stored.position == self._after:
-                self.beginning = self._build_window_beginning()
+                self.beginning = self._build_start_with_older_events()
             if stored.position > self._after:
                 yield format_event_line(self.head.hash, line)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
@@ -214,7 +216,7 @@ class _RedactedLog:
             self._carried.append(line)
         return line
 
-    def _redact_payload(self, stored: StoredEvent, batch: int) -> Payload:
+    def _redact_and_verify_payload(self, stored: StoredEvent, batch: int) -> Payload:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         redacted = self._redactor.redact_payload(payload)
         if isinstance(redacted, Advised):
@@ -240,7 +242,7 @@ class _RedactedLog:
         return redacted
 
     def _end_batch_comparison(self, position: int) -> None:
-        """Stop comparing. Raises CannotRedact if the repeated decision has more events."""
+        """End the current batch. Raises CannotRedact if its replay gave more events than the log has."""
         if self._expected and not self._may_differ:
             raise self._divergence_error(position)
         self._expected.clear()
@@ -265,7 +267,7 @@ class _RedactedLog:
     def _redact_actor(self, actor: str) -> str:
         return actor if actor in _ACTORS else self._redactor.name(actor)
 
-    def _build_window_beginning(self) -> LogStartWithEvents:
+    def _build_start_with_older_events(self) -> LogStartWithEvents:
         state = StateLine(
             at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
         )

@@ -16,7 +16,7 @@ from ganger.replay.exporting.log_window import (
 from ganger.store.chain import LogHead
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
-from ganger.worker.clocks import earliest_now
+from ganger.worker.clocks import now_ignoring_forward_jumps
 from ganger.worker.cluster import Cluster
 
 PRUNES_PER_RETENTION: Final = 30
@@ -26,7 +26,7 @@ RETRY_S: Final = 300.0
 
 
 class PruneResult(NamedTuple):
-    """The result of a prune: the log's new `base`, and how many older events were removed or stay."""
+    """The log's new start after pruning, and the numbers of older events removed and retained."""
 
     base: LogHead
     removed: int
@@ -36,7 +36,7 @@ class PruneResult(NamedTuple):
 def prune(
     cluster: Cluster, until: int, *, dry_run: bool = False, progress: Progress | None = None
 ) -> PruneResult:
-    """Remove the events up to position `until`, except those that the objects of that moment need.
+    """Delete the events up to position `until`, except those about objects that still existed then.
 
     Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
     these events are damaged: the new beginning would hide that.
@@ -62,7 +62,7 @@ def prune(
 
 @contextmanager
 def prune_in_background(cluster: Cluster, retention_us: int, notify: Callable[[str], None]) -> Iterator[None]:
-    """Prune what is older than `retention_us` in another thread, now and from time to time.
+    """Periodically delete events older than `retention_us`, in a background thread.
 
     `notify` gets a line for each result. A failure is tried again later.
     """
@@ -85,7 +85,9 @@ def _run_prune_loop(
     pause_s = 0.0
     while not stop.wait(pause_s):
         try:
-            pruned = prune(cluster, cluster.log.position_at(earliest_now(cluster.clock) - retention_us))
+            pruned = prune(
+                cluster, cluster.log.position_at(now_ignoring_forward_jumps(cluster.clock) - retention_us)
+            )
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")

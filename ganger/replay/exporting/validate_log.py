@@ -98,7 +98,7 @@ def _decode_start_state(start: LogStart) -> State:
 
 
 class _LogValidator:
-    """Folds a log into `state` and checks each event before. `attempts` are those of the log."""
+    """Validates each event of a log, and then applies it to the State."""
 
     def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
         self._state = state
@@ -112,7 +112,7 @@ class _LogValidator:
                 early.append((attempt.position, attempt.payload.entity))
 
     def check_carried_events(self, carried: Iterable[StoredEvent]) -> None:
-        """Check the older events that a partial log includes, and that its State lacks none."""
+        """Validate a partial log's retained old events, and that its initial State needs no others."""
         records = {
             record.manifest: (kind.name, record)
             for kind in KINDS
@@ -123,7 +123,7 @@ class _LogValidator:
         missing = attempts | records.keys()
         seen: set[int] = set()
         for stored in carried:
-            with _as_corrupt_log_error(stored):
+            with _reraise_as_corrupt_log(stored):
                 event, envelope = (
                     EVENT_READER.decode_event(stored.type, stored.line),
                     decode_line(stored.line),
@@ -148,7 +148,7 @@ class _LogValidator:
     def check_and_fold(self, stored: StoredEvent) -> None:
         for position, entity in self._early.pop(self._state.position, ()):
             self._check_entity_queued(entity, position)
-        with _as_corrupt_log_error(stored):
+        with _reraise_as_corrupt_log(stored):
             event = EVENT_READER.decode_event(stored.type, stored.line)
             _check_event_envelope(event, decode_line(stored.line))
             self._check_payload(event)
@@ -192,7 +192,7 @@ class _LogValidator:
                 explain(self._state, kind, key, now=self._state.at, attempt=recorded)
 
     def _check_entity_queued(self, name: str, position: int) -> None:
-        """Raise CorruptLog if the entity `name`, which was attempted at `position`, does not wait now."""
+        """Raise CorruptLog if an attempted Pod or group is not in the scheduling queue."""
         entity = self._state.queue.entities.get(name)
         if entity is None or not (entity.is_pod or self._state.group_of(name)):
             raise CorruptLog(
@@ -203,7 +203,7 @@ class _LogValidator:
 
 
 @contextmanager
-def _as_corrupt_log_error(stored: StoredEvent) -> Iterator[None]:
+def _reraise_as_corrupt_log(stored: StoredEvent) -> Iterator[None]:
     try:
         yield
     except CorruptLog as error:
@@ -251,7 +251,7 @@ def _check_event_envelope(event: Event, envelope: Envelope) -> None:
 
 
 def _objects_with_findings(attempt: GroupAttempted) -> dict[str, None]:
-    """The subjects of an attempt's findings: its groups, and a Pod of each shape that did not fit."""
+    """Return the objects that an attempt reports on: its groups, and one Pod per shape that did not fit."""
     groups = (found.group for found in attempt.groups)
     pods = (f"Pod/{key}" for shape in attempt.shapes for key in shape.pods[:1])
     return dict.fromkeys((attempt.entity, *groups, *pods))

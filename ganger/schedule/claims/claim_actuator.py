@@ -49,7 +49,7 @@ _log = logging.getLogger(__name__)
 
 @dataclass
 class _WriteSequence:
-    """The writes to one object. `serves` has each Pod's uid and decision time; it is empty for an undo."""
+    """The API writes to one claim or volume. `serves` has the Pods that need them; empty for an undo."""
 
     serves: frozenset[tuple[str, int | None]]
     body: bytes
@@ -166,7 +166,7 @@ class ClaimActuator:
             return reason
         for target in claims_and_volumes_of_pod(state, pod):
             if (
-                (sequence := self._finished_writes_for(target, pod))
+                (sequence := self._find_finished_writes_for_pod(target, pod))
                 and sequence.failure
                 and not sequence.should_retry
             ):
@@ -174,7 +174,7 @@ class ClaimActuator:
         found = find_binding_blocker(state, pod)
         return found.error if found is not None and found.waits_for is None else None
 
-    def _finished_writes_for(self, target: Target, pod: Pod) -> _WriteSequence | None:
+    def _find_finished_writes_for_pod(self, target: Target, pod: Pod) -> _WriteSequence | None:
         sequence = self._sequences.get(target)
         is_over = (
             sequence is not None and sequence.ended is not None and (pod.uid, pod.assumed) in sequence.serves
@@ -182,7 +182,7 @@ class ClaimActuator:
         return sequence if is_over else None
 
     def _is_allocation_written(self, state: State, target: Target, pod: Pod) -> bool:
-        """Whether the API server shows what was chosen for `target`.
+        """Whether the API server already has the scheduler's allocation for this claim or volume.
 
         A ResourceClaim also needs a finished write sequence for `pod`, because the watch may lag behind an
         earlier release of the claim.
@@ -192,7 +192,7 @@ class ClaimActuator:
             return stored is None or not stored.observed
         if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
             return True
-        sequence = self._finished_writes_for(target, pod)
+        sequence = self._find_finished_writes_for_pod(target, pod)
         seen = parse_resource_claim(stored.key, _observed_manifest(stored)).reserved_for
         return sequence is not None and sequence.failure is None and any(each.uid == pod.uid for each in seen)
 
@@ -217,13 +217,13 @@ class ClaimActuator:
     def _undo_unused_allocation(
         self, turn_context: TurnContext, target: Target, stored: StoredObject, *, deallocate: bool
     ) -> Iterator[ev.Payload]:
-        """Undo a choice that no assumed Pod needs. With `deallocate`, a decision has freed the devices."""
+        """Undo an allocation that no assumed Pod needs. `deallocate`: a decision has freed its devices."""
         state, last = turn_context.cluster.state, self._sequences.get(target)
         if target[0] == RESOURCE_CLAIM.name:
             if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
                 yield ev.ResourceClaimDeleted(key=stored.key, uid=stored.uid)
                 return
-            consumers = _consumers_to_remove(state, stored)
+            consumers = _stale_claim_consumer_uids(state, stored)
             is_taking_back = last is not None and not last.serves
             if consumers or deallocate or (last and is_taking_back and last.should_retry):
                 if (
@@ -302,7 +302,7 @@ def _allocation_write_steps(
     )
 
 
-def _consumers_to_remove(state: State, stored: StoredObject) -> set[str]:
+def _stale_claim_consumer_uids(state: State, stored: StoredObject) -> set[str]:
     """The uids of a claim's consumers that are ganger's pending Pods, or that were never observed."""
     consumers, namespace = state.devices.claims[stored.key].reserved_for, stored.key.partition("/")[0]
     seen = (

@@ -36,7 +36,7 @@ _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
 
 
 class WriteFailed(GangerError):
-    """A choice was not written. With `may_pass`, the cause is transient, and the steps are tried again."""
+    """Raised if a write to a claim or volume failed. `may_pass` marks a transient cause, to be retried."""
 
     def __init__(self, reason: str, *, may_pass: bool = False) -> None:
         super().__init__(reason)
@@ -69,7 +69,7 @@ def annotate_selected_node(key: str, uid: str, node: str) -> WriteSteps:
 def reserve_claim(
     wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer], *, is_new: bool
 ) -> WriteSteps:
-    """Reserve a claim for `users`. If its allocation `is_new`, write that too, after the finalizer."""
+    """Reserve a ResourceClaim for Pods. If `is_new`, also add the finalizer and write the allocation."""
     assert wanted.allocation is not None
     claim = yield from _get_object(RESOURCE_CLAIM, wanted.key, uid)
     status = claim.get("status") or {}
@@ -168,7 +168,7 @@ def _allocated_requests_by_name(claim: Json, allocation: Json) -> dict[str, Json
 
 
 def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Json]) -> dict[str, Any]:
-    """`allocation` with the config of the classes, then that of the claim: drivers let the later one win.
+    """Add the DeviceClasses' driver config to an allocation, then the claim's, which takes precedence.
 
     The log does not store this config. Source: kube-scheduler's allocator.
     """

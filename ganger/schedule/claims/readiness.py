@@ -105,7 +105,7 @@ def _unusable_claim_reason(used: UsedClaim, contested: set[DeviceId]) -> str | N
 
 
 def is_synthetic_claim(claim: ResourceClaimFacts, uid: str) -> bool:
-    """Whether a decision has made `claim` for extended resources, so that the API server does not have it."""
+    """Whether the scheduler made up this claim for extended resources, so the API server lacks it."""
     if claim.owner is None or any(len(alternatives) > 1 for alternatives in claim.spec.requests):
         return False
     owner = Claimant(f"{claim.key.partition('/')[0]}/{claim.owner.name}", claim.owner.uid)

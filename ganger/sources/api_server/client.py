@@ -70,15 +70,15 @@ class _RequestBody(NamedTuple):
 
 
 class _StatusBody(msgspec.Struct, frozen=True):
-    """A refusal as Kubernetes writes it."""
+    """The Kubernetes `Status` object in the body of an error response."""
 
     message: str = ""
 
 
 class ApiClient:
-    """A read-only client of the API server that `access` names, over one connection.
+    """A read-only client of one Kubernetes API server, over one connection.
 
-    `pause` waits for so many seconds. No answer for longer than `patience_s` seconds is an error.
+    `pause` is the sleep function between retries. `patience_s` is the read timeout in seconds.
     """
 
     def __init__(
@@ -118,7 +118,7 @@ class ApiClient:
         return self._alike(credentials=self._credentials)
 
     def abort(self) -> None:
-        """Make the current request and all later ones fail. For any thread."""
+        """Make the current request and all later ones fail. Safe to call from any thread."""
         self._transport.abort()
 
     def get_and_decode(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
@@ -152,14 +152,14 @@ class ApiClient:
         )
 
     def post_auth_review(self, path: str, document: bytes, form: type[Body]) -> Body:
-        """The answer to the POST of a review. Raises as `get`, but does not wait for a busy server."""
+        """POST a token or access review; return the decoded response. Raises as `get`, with no retry."""
         _, body = self._request_with_retries(
             path, _NO_QUERY, _JSON, _RequestBody("POST", document, is_review=True), tries=1
         )
         return self.decode_body(body, form, path)
 
     def server_time(self) -> int | None:
-        """Return the server's time in microseconds, which a refusal has too; None if it has none.
+        """Return the server's time in microseconds from its Date header; None if that is missing.
 
         Uses a new connection, since an old one is dead after the machine has slept. Raises as `get`.
         """
@@ -177,11 +177,11 @@ class ApiClient:
         in_bursts: bool = False,
         patience_s: float | None = None,
     ) -> Iterator[bytes]:
-        """The lines of the answer to a GET with their ends, as they come. Returns when the answer has begun.
+        """Send a GET, and return an iterator over the response's lines, with their line ends.
 
-        With `in_bursts`, a line can be some hundredths of a second late, which saves cpu.
-        `patience_s` replaces that of the client.
-        Raises as `get`, then Unreachable or StreamStalled. Call `close` after reading only some of the lines.
+        Returns once the headers have arrived. `in_bursts` delays lines by some hundredths of a second to save
+        cpu. `patience_s` overrides the client's read timeout. Raises as `get`; iterating raises Unreachable
+        or StreamStalled. Call `close` if you stop reading early.
         """
         response, _ = self._request_with_retries(path, query, _JSON, silent_s=patience_s or self._patience_s)
         return self._read_lines(response, in_bursts=in_bursts)
@@ -210,7 +210,7 @@ class ApiClient:
         silent_s: float | None = None,
         tries: int = MAX_TRIES,
     ) -> tuple[BaseHTTPResponse, bytes]:
-        """The first successful answer and its body, unless it is a stream, which may pause for `silent_s`."""
+        """Return the first successful response and its body; `silent_s` is a stream's read timeout."""
         cut, renewed = 0, False
         for tries_left in reversed(range(tries)):
             try:
@@ -252,7 +252,7 @@ class ApiClient:
     ) -> tuple[BaseHTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`.
 
-        All requests pass here, so no caller can leave out the `dryRun` of a request that could store.
+        Adds `dryRun=All` to every write except auth reviews, so that no caller can change the cluster.
         """
         method, document = ("GET", None) if sent is None else sent[:2]
         query = query if sent is None or sent.is_review else {**query, "dryRun": "All"}
@@ -311,7 +311,7 @@ def _build_reply(response: BaseHTTPResponse, body: bytes) -> Reply:
 
 
 def retry_after_seconds(response: BaseHTTPResponse) -> float | None:
-    """Return in how many seconds to retry; None if the refusal is final."""
+    """Return the seconds to wait before retrying after an error response; None if it is final."""
     header = response.headers.get("Retry-After")
     if response.status == HTTPStatus.TOO_MANY_REQUESTS or (header and response.status >= 500):
         return float(header) if header and header.isdecimal() else DEFAULT_RETRY_AFTER_S
@@ -320,7 +320,7 @@ def retry_after_seconds(response: BaseHTTPResponse) -> float | None:
 
 
 def _parse_date_header(response: BaseHTTPResponse) -> int | None:
-    """The time that an answer shows, in microseconds, by the clock that the cluster's objects have."""
+    """Return the response's Date header in microseconds; None if it is missing or invalid."""
     try:
         moment = parsedate_to_datetime(response.headers.get("Date", ""))
     except ValueError:

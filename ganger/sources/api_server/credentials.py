@@ -34,11 +34,11 @@ class Certificate(NamedTuple):
 
 
 class Credentials:
-    """The credentials of one user. Tokens in files and those that a command prints are renewed in time.
+    """The credentials of a kubeconfig user. Token files are reread, and exec plugins rerun on expiry.
 
-    As for kubectl, a user has none unless the server is `secured` by TLS; only impersonation is sent.
-    And a command runs only if the kubeconfig has no token, password or certificate.
-    Source: client-go, `DirectClientConfig.ClientConfig` and `Authenticator.UpdateTransportConfig`.
+    As in kubectl, a server without TLS gets only the impersonation headers, and the exec plugin runs only if
+    the kubeconfig has no token, password or certificate. Source: client-go, `DirectClientConfig.ClientConfig`
+    and `Authenticator.UpdateTransportConfig`.
     """
 
     def __init__(self, access: ClusterAccess, *, secured: bool) -> None:
@@ -90,7 +90,7 @@ class Credentials:
         return None
 
     def _oidc_id_token(self, provider: AuthProviderEntry) -> str:
-        """The token that kubectl has saved. ganger does not renew it: that would spend the refresh token."""
+        """Return the OIDC id-token that kubectl saved. Renewing it would use up the refresh token."""
         if provider.name != "oidc":
             removed = provider.name in ("azure", "gcp", "openstack")
             problem = "Kubernetes 1.26 has removed the" if removed else "kubectl has no"
@@ -120,7 +120,7 @@ class Credentials:
         return None
 
     def discard_cached(self) -> bool:
-        """Make the next request get new credentials; return False if there can be no others."""
+        """Drop cached credentials; return True if an exec plugin or token file can supply new ones."""
         if self._plugin is not None:
             self._plugin.clear_cache()
         return self._plugin is not None or self._user.token_file is not None
@@ -152,7 +152,7 @@ _EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
 
 
 class Credential(msgspec.Struct, frozen=True, rename="camel"):
-    """A command's output: a token, a client certificate with its key, or both, in PEM."""
+    """An exec plugin's output: a token, a PEM client certificate with its key, or both."""
 
     client_certificate_data: str | None = None
     client_key_data: str | None = None
@@ -199,7 +199,7 @@ class ExecPlugin:
             return cached
 
     def clear_cache(self) -> None:
-        """Run the command again for the next request: the API server does not accept what it printed."""
+        """Drop the cached credential after a 401, so that the next request reruns the plugin."""
         self._credential = None
 
     def _run_command(self) -> Credential:
@@ -210,7 +210,9 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r} asks for input: run it in a terminal")
         plugin_env = {variable.name: variable.value for variable in entry.env or ()}
         info = {
-            "KUBERNETES_EXEC_INFO": msgspec.json.encode(self._exec_info_env_value(interactive=asks)).decode()
+            "KUBERNETES_EXEC_INFO": msgspec.json.encode(
+                self._build_kubernetes_exec_info(interactive=asks)
+            ).decode()
         }
         try:
             done = subprocess.run(
@@ -258,7 +260,7 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r} printed no token and no certificate")
         return credential
 
-    def _exec_info_env_value(self, *, interactive: bool) -> dict[str, Any]:
+    def _build_kubernetes_exec_info(self, *, interactive: bool) -> dict[str, Any]:
         spec: dict[str, Any] = {"interactive": interactive}
         if self._entry.provide_cluster_info:
             spec["cluster"] = _exec_cluster_info(self._access.cluster)

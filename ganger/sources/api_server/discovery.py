@@ -60,7 +60,7 @@ class _LegacyGroup(msgspec.Struct, frozen=True):
 
 
 class _Root(msgspec.Struct, frozen=True):
-    """An APIGroupDiscoveryList, which has items; an APIGroupList or APIVersions, which have not."""
+    """The response of /api or /apis: an APIGroupDiscoveryList, an APIGroupList or APIVersions."""
 
     groups: list[_LegacyGroup] | None = None
     items: list[_Group] | None = None
@@ -82,7 +82,7 @@ class _LegacyResources(msgspec.Struct, frozen=True):
 
 
 def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind]:
-    """The kinds of `groups`, or of all, that can be listed; `versions` are in the server's order.
+    """Discover the listable kinds of the API `groups` (None: all), with versions in the server's order.
 
     Raises as `ApiClient.get`.
     """
@@ -126,7 +126,7 @@ def _discover_resources(
 
 
 def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
-    """Yield the resources of one version; nothing if the server behind it does not answer."""
+    """Yield the resources of one API group version; nothing if it responds with 404 or 503."""
     try:
         listed = client.get_and_decode(path, _LegacyResources).resources or []
     except RequestRefused as error:
@@ -139,10 +139,10 @@ def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resour
             yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs, each.short_names)
 
 
-def mismatched_job_kind_notes(
+def unused_job_kind_hints(
     client: ApiClient, declarations: Sequence[JobKind], read: Iterable[Kind]
 ) -> list[str]:
-    """Return a hint for each declared job kind that is not in `read`, but resembles a served kind."""
+    """Return a hint for each user-declared job kind that is not read, but resembles a served kind."""
     known = {kind.qualified_name for kind in read}
     unused = [each for each in declarations if each.declared_kind.qualified_name not in known]
     served = served_kinds(client, None) if unused else ()

@@ -21,7 +21,7 @@ _QUERY: Final = {"fieldManager": "kubectl-client-side-apply", "fieldValidation":
 
 
 class DryRunAnswer(NamedTuple):
-    """The result of a server dry run. With a `doubt`, why it is unchecked, `manifest` is unchanged."""
+    """A manifest after a server-side dry run. If it could not be checked, it is unchanged; `doubt` is why."""
 
     ref: Ref
     manifest: Manifest
@@ -30,7 +30,7 @@ class DryRunAnswer(NamedTuple):
 
 
 class DryRunSender:
-    """Sends the manifests of one change in their order. The change first deletes the objects in `deleted`.
+    """Dry-runs a sequence of manifests on the API server, as if the `deleted` objects were gone.
 
     A manifest that names no namespace is in `namespace`. Raises ClusterError.
     """
@@ -45,7 +45,7 @@ class DryRunSender:
         }
 
     def send(self, written: Manifest) -> DryRunAnswer:
-        """Dry-run the manifest `written`. Raises BadRequest with the server's message if it is refused."""
+        """Dry-run one manifest. Raises BadRequest with the server's message if the server rejects it."""
         ref = kubectl_apply.validated_ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
         if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
@@ -58,7 +58,7 @@ class DryRunSender:
             for each in self._deleted
         )
         try:
-            reply, is_new = self._create_or_patch(path, manifest, is_replaced=is_replaced)
+            reply, is_new = self._dry_run_create_or_patch(path, manifest, is_replaced=is_replaced)
         except RequestRefused as error:
             refusal = kubectl_apply.ServerRefusal(ref, error.code, error.words)
             return DryRunAnswer(
@@ -69,8 +69,10 @@ class DryRunSender:
         warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
         return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
 
-    def _create_or_patch(self, path: str, manifest: Manifest, *, is_replaced: bool) -> tuple[Reply, bool]:
-        """Return the answer, and whether the object is new. Raises RequestRefused."""
+    def _dry_run_create_or_patch(
+        self, path: str, manifest: Manifest, *, is_replaced: bool
+    ) -> tuple[Reply, bool]:
+        """Dry-run a create or patch; return the reply, and True for a create. Raises RequestRefused."""
         client, name = self._client, manifest["metadata"].get("name")
         if not name:  # `kubectl apply` refuses a generateName, so this is `kubectl create`
             return client.dry_run("POST", path, manifest, _QUERY), True
@@ -82,7 +84,7 @@ class DryRunSender:
                 raise
             stored, unread = None, error  # a new object needs no right to get it
         if stored is not None:
-            return self._patch(own_path, manifest, stored), False
+            return self._dry_run_patch(own_path, manifest, stored), False
         try:
             return client.dry_run("POST", path, kubectl_apply.with_last_applied(manifest), _QUERY), True
         except RequestRefused as error:
@@ -95,7 +97,7 @@ class DryRunSender:
         generated = json.encode(client.decode_body(reply.body, dict[str, Any], path)["metadata"]["name"])
         return reply._replace(body=reply.body.replace(generated, json.encode(name))), True
 
-    def _patch(self, path: str, manifest: Manifest, stored: Manifest) -> Reply:
+    def _dry_run_patch(self, path: str, manifest: Manifest, stored: Manifest) -> Reply:
         def send_patch_of_type(form: str) -> Reply:
             patch = kubectl_apply.build_apply_patch(manifest, stored, is_strategic=form != "merge")
             return self._client.dry_run("PATCH", path, patch, _QUERY, f"application/{form}-patch+json")

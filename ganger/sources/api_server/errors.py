@@ -28,11 +28,11 @@ class Unreachable(ClusterError):
 
 
 class StreamStalled(Unreachable):
-    """An answer has begun, and then nothing came for too long."""
+    """A streaming response, such as a watch, sent no data within the read timeout."""
 
 
 class RequestRefused(ClusterError):
-    """An error response or an unexpected body from the API server. `words` is its own message."""
+    """An error status or an unexpected body from the API server. `words` is the server's message."""
 
     def __init__(self, message: str, *, code: int, words: str = "") -> None:
         super().__init__(message)

@@ -27,7 +27,7 @@ class _ServerVersion(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def fetch_minor_version(client: ApiClient) -> int:
-    """Return the minor version of Kubernetes that the API server has, or emulates; 0 if it refuses."""
+    """Return the server's (emulated) Kubernetes minor version; 0 if /version gives 403 or 404."""
     try:
         version = client.get_and_decode("/version", _ServerVersion)
     except RequestRefused as error:
@@ -38,9 +38,9 @@ def fetch_minor_version(client: ApiClient) -> int:
 
 
 def fetch_cluster_uid(client: ApiClient) -> str:
-    """The uid of the namespace kube-system, which is made once; empty if it cannot be read.
+    """Return the uid of the kube-system namespace, which identifies the cluster; "" if unreadable.
 
-    It is listed by its name, since the right to `get` it may be missing.
+    Uses `list` with a field selector, since the user may lack the right to `get` namespaces.
     """
     try:
         found = client.get_and_decode(

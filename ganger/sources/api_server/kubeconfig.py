@@ -50,7 +50,7 @@ class ExecEntry(msgspec.Struct, frozen=True, rename="camel", kw_only=True):
 
 
 class AuthProviderEntry(msgspec.Struct, frozen=True):
-    """A way to log in that is built into kubectl."""
+    """The `auth-provider` of a kubeconfig user, such as oidc."""
 
     config: dict[str, str | None] | None = None
     name: str = ""
@@ -117,7 +117,7 @@ class _Kubeconfig(msgspec.Struct, frozen=True, rename="kebab"):
 def kubeconfig_files(explicit_path: Path | None, environment: Mapping[str, str]) -> list[Path]:
     """Return `explicit_path`, else the files of KUBECONFIG, else `~/.kube/config`.
 
-    Raises BadKubeconfig if the given one does not exist. Others may be missing, as for kubectl.
+    Raises BadKubeconfig if `explicit_path` does not exist. Other missing files are skipped, as in kubectl.
     """
     if explicit_path is not None:
         if not explicit_path.exists():
@@ -174,7 +174,7 @@ def load_context(
 
 
 def apply_overrides(access: ClusterAccess, overrides: Overrides) -> ClusterAccess:
-    """`access` with the fields that `overrides` replace. Raises BadKubeconfig."""
+    """Return `access` with kubectl's flags, such as --token and --as, applied. Raises BadKubeconfig."""
     replace = msgspec.structs.replace
     cluster, user = access.cluster, access.user
     if overrides.insecure_skip_tls_verify:

@@ -59,7 +59,7 @@ class Collection(NamedTuple):
     def field_selector(self, *, watch: bool = False) -> dict[str, str]:
         """Return the query parameter that filters out routine Events; empty for other kinds.
 
-        The Event `Started` shows a postStart hook. That is not worth a watch of every start.
+        Watches also drop `Started` Events: they help to diagnose postStart hooks, but are too frequent.
         """
         unwanted = (*_ROUTINE_REASONS, "Started") if watch else _ROUTINE_REASONS
         is_event = self.kind.resource == EVENT.resource
@@ -67,9 +67,10 @@ class Collection(NamedTuple):
 
 
 class Page(NamedTuple):
-    """Part of a list: objects as JSON. `rest` gets the next part, and is empty in the last one.
+    """One page of a list response, with its objects as JSON.
 
-    `version` is that of the whole list, from which a watch can go on. `at` is when the server sent it.
+    `rest` is the continue token, empty on the last page. `version` is the list's resourceVersion. `at` is
+    when the server sent the page.
     """
 
     objects: list[msgspec.Raw]
@@ -79,7 +80,7 @@ class Page(NamedTuple):
 
 
 class ListItem(NamedTuple):
-    """One listed object: the time of its page, its observation, and its key."""
+    """One object of a list response, with the time when its page was sent and the object's key."""
 
     at: int
     seen: Observation
@@ -96,7 +97,7 @@ def fetch_page(client: ApiClient, collection: Collection, rest: str = "") -> Pag
 
 
 def list_all_objects(client: ApiClient, collection: Collection, first: Page) -> Iterator[ListItem]:
-    """All objects of `collection`, of which `first` is the first page. Raises as `ApiClient.get`."""
+    """Yield the objects of the `first` page, then fetch the other pages. Raises as `ApiClient.get`."""
     kind = collection.kind
     page, begun = first, 1
     listed: dict[str, _Object] = {}

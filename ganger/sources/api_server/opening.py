@@ -37,7 +37,7 @@ from ganger.domain.workloads.undeclared_kinds import (
     undeclared_job_kind,
 )
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import mismatched_job_kind_notes, served_kinds
+from ganger.sources.api_server.discovery import served_kinds, unused_job_kind_hints
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.kubeconfig import (
@@ -87,14 +87,14 @@ def discover_needed_kinds(access: ClusterAccess, declarations: Sequence[JobKind]
 
 
 def needs_kind_discovery(word: str) -> bool:
-    """Whether only the server can determine which kind a user's word means."""
+    """Whether a kind name typed by the user is unknown to ganger, so API discovery must resolve it."""
     return bool(word) and find_kind(word) is None and normalize_kind(word) not in _WITH_READERS
 
 
 def expand_kind_name(access: ClusterAccess, kind_word: str) -> str:
-    """Return `sweep.example.com` for a short name or an irregular plural of that kind; else `kind_word`.
+    """Resolve a short name or irregular plural to `kind.group` by API discovery; else return it as is.
 
-    Of several kinds, it is the server's first, as in kubectl. Raises ClusterError.
+    If several kinds match, the server's first wins, as in kubectl. Raises ClusterError.
     """
     word, _, group = kind_word.lower().partition(".")
     with closing(ApiClient(access)) as client:
@@ -117,17 +117,17 @@ def open_live_cluster_source(
     with_owners: bool = False,
     also: Sequence[str] = (),
 ) -> Iterator[ObservationSource]:
-    """Yield the objects of a running cluster that an answer needs, as a source. It is only read.
+    """List the scheduling-related objects of a running cluster, and yield them as an ObservationSource.
 
-    `context` and `kubeconfig` are as for kubectl. Everything is read in all namespaces; where that is not
-    allowed, in `namespace` alone, or in that of the context. What could not be read, and which rule of RBAC
-    would allow it, is in `lacks`. `tally` counts the objects.
+    `context` and `kubeconfig` are as for kubectl. Kinds are listed in all namespaces; if that is forbidden,
+    only in `namespace` or the context's namespace. The source's `lacks` names the unreadable kinds and the
+    RBAC rules that they need. `tally` counts the objects.
 
-    The kind that a user's word `kind_word` means is read too, whichever it is. If it has no reader of its
-    own, so are all such kinds that own something. `with_owners` is for a dump: owners of any kind are read,
-    and the kinds that the words in `also` mean.
+    `kind_word` is the kind in the user's question, which is listed too. If ganger has no reader for that
+    kind, owners of unknown kinds are listed as well. For dumps, `with_owners` adds owners of any kind, and
+    `also` names extra kinds.
 
-    Raises ClusterError, with one line on what is wrong and what to do, also while the source is read.
+    Raises ClusterError with the problem and its remedy, also while the source is read.
     """
     access = resolve_cluster_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
@@ -135,7 +135,7 @@ def open_live_cluster_source(
         groups = needed_api_groups(tally.declarations)
         served = served_kinds(client, None if needs_kind_discovery(kind_word) or with_owners else groups)
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
-        tally.notes += mismatched_job_kind_notes(client, tally.declarations, needed)
+        tally.notes += unused_job_kind_hints(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [
             kind for kind in served if not (kind.resource in known or is_secret_or_config_map(kind.name))
@@ -151,10 +151,10 @@ def open_live_cluster_source(
         begun, lacks = _fetch_first_pages(client, [*meant, *needed], namespace)
         moments = _list_all_as_observations(client, begun, tally)
         if meant or with_owners:
-            moments = _append_owner_objects(
+            moments = _yield_then_fetch_owners(
                 client, moments, [kind for kind in others if kind not in meant], tally
             )
-        moments = append_scheduler_leases(client, moments, tally)
+        moments = yield_then_fetch_policy_leases(client, moments, tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
@@ -171,7 +171,7 @@ def open_live_cluster_source(
 
 
 def _resolve_also_flag_kinds(word: str, served: Sequence[Kind]) -> list[Kind]:
-    """The kinds that a word after `--also` means. Raises ClusterError if there is none, or it is private."""
+    """Return the kinds that an `--also` value names. Raises ClusterError for none, Secrets, ConfigMaps."""
     name, _, group = word.lower().partition(".")
     kinds = [kind for kind in served if matches_kind_word(word, kind.group, kind.name)] or [
         kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
@@ -241,10 +241,10 @@ def _first_page_if_allowed(client: ApiClient, collection: Collection) -> Page | 
         return None
 
 
-def _append_owner_objects(
+def _yield_then_fetch_owners(
     client: ApiClient, moments: Iterator[TimedObservation], others: Sequence[Kind], tally: ReadTally
 ) -> Iterator[TimedObservation]:
-    """Yield `moments`, then the objects of the `others` kinds that own some, in those namespaces."""
+    """Yield the observations, then list the kinds in `others` that their owner references point to."""
     unread = {(kind.group, kind.name): kind for kind in others}
     done: set[Collection] = set()
     at = 0
@@ -284,7 +284,7 @@ def _list_all_as_observations(
 def in_cluster_access(
     environment: Mapping[str, str], folder: Path = _SERVICE_ACCOUNT
 ) -> ClusterAccess | None:
-    """The access of this Pod's service account; None outside a cluster."""
+    """Return the API server's address and this Pod's service account token; None outside a cluster."""
     host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")
     token = folder / "token"
     if not host or not port or not token.exists():
@@ -309,12 +309,13 @@ _SCHEDULER_NAME: Final = re.compile(rb'"schedulerName":\s*"([a-z0-9][a-z0-9.-]*)
 _MAX_LEASES: Final = 10
 
 
-def append_scheduler_leases(
+def yield_then_fetch_policy_leases(
     client: ApiClient, moments: Iterator[TimedObservation], tally: ReadTally
 ) -> Iterator[TimedObservation]:
-    """Yield `moments`, then the Lease of each unknown scheduler of their Pods, if it has a policy.
+    """Yield the observations, then the Leases in which their Pods' schedulers publish a ganger policy.
 
-    An answer that lacks a Lease notes that itself, so one that is missing or forbidden needs no note.
+    Only unknown scheduler names are looked up. A missing or forbidden Lease is skipped silently, since the
+    explanation for the job mentions it.
     """
     names, at = dict[str, None](), 0
     for moment in moments:

@@ -40,7 +40,7 @@ def _env_value(environment: Mapping[str, str], name: str) -> str:
 
 
 def _bypasses_proxy(host: str, port: int | None, exceptions: str) -> bool:
-    """Whether NO_PROXY lists `host`, itself, by a domain above it or by a network, or it is this machine."""
+    """Whether `host` is loopback, or matches a host name, parent domain or CIDR in NO_PROXY."""
     try:
         address = ip_address(host)
     except ValueError:

@@ -20,21 +20,21 @@ _PEM_BLOCK: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+--
 
 
 def tls_context(cluster: ClusterEntry, certificate: Certificate | None) -> ssl.SSLContext:
-    """Return the context with the authorities of `cluster` and the `certificate`. Raises BadKubeconfig."""
+    """Return a TLS context with the cluster's CAs and the client certificate. Raises BadKubeconfig."""
     authorities = read_data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
     insecure = bool(cluster.insecure_skip_tls_verify)
     if authorities:
         return _create_context(authorities, certificate, insecure=insecure)
-    return _cached_system_context(ssl.get_default_verify_paths(), certificate, insecure=insecure)
+    return _cached_context_with_system_cas(ssl.get_default_verify_paths(), certificate, insecure=insecure)
 
 
 @lru_cache(maxsize=1)
-def _cached_system_context(
+def _cached_context_with_system_cas(
     _paths: ssl.DefaultVerifyPaths, certificate: Certificate | None, *, insecure: bool
 ) -> ssl.SSLContext:
-    """Cache the context: reading the system's authorities costs ten handshakes, and each kind connects.
+    """Return a TLS context with the system's CAs; cached, since loading them costs ten handshakes.
 
-    Only this context can be shared: a connection to a proxy adds those authorities to the one that it gets.
+    Contexts with a cluster's own CAs cannot be shared: connecting to a proxy adds the system's CAs to them.
     """
     return _create_context(None, certificate, insecure=insecure)
 
@@ -65,7 +65,7 @@ def _extract_pem_blocks(text: bytes) -> str:
 
 
 def _load_client_certificate(context: ssl.SSLContext, certificate: Certificate) -> None:
-    """Python reads a key only from a file: so there is one for this moment, which others cannot read."""
+    """Load the certificate and key through private temporary files, since `ssl` reads only files."""
     with TemporaryDirectory(prefix="ganger-") as folder:
         chain, key = Path(folder, "chain.pem"), Path(folder, "key.pem")
         chain.write_bytes(certificate.chain)

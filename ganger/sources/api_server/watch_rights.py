@@ -17,7 +17,7 @@ from ganger.sources.api_server.watches import fetch_resource_version, watch
 
 
 class WatchRights(NamedTuple):
-    """The `namespaces` to follow (empty for all), the resources to leave out, and notes about both."""
+    """The namespaces that a user may watch (empty: all), the forbidden resources, and warnings on both."""
 
     namespaces: Sequence[str]
     forbidden: frozenset[str] = frozenset()
@@ -27,10 +27,10 @@ class WatchRights(NamedTuple):
 def probe_watch_rights(
     client: ApiClient, requested: Sequence[str], own_namespace: str, declarations: Sequence[JobKind] = ()
 ) -> WatchRights | None:
-    """Return what the user may watch of the `requested` namespaces, or of all; None if not even their Pods.
+    """Return the namespaces and resources that the user may watch; None if even Pods are forbidden.
 
-    If none is asked for and the whole cluster is forbidden, it is the user's `own_namespace` namespace.
-    Raises ClusterError.
+    Falls back to `own_namespace` if no namespace is requested and cluster-wide access is forbidden. Raises
+    ClusterError.
     """
     if not _is_list_or_watch_forbidden(client, Collection(POD)):
         return WatchRights(requested)
@@ -52,7 +52,7 @@ def probe_watch_rights(
 
 
 def _is_list_or_watch_forbidden(client: ApiClient, collection: Collection) -> bool:
-    """Whether `list` or `watch` is forbidden. The recorder retries and reports any other refusal."""
+    """Whether a trial `list` or `watch` gets a 403. Other error statuses are left to the recorder."""
     try:
         version = fetch_resource_version(client, collection)
         with closing(client.clone()) as watching:

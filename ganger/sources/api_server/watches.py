@@ -31,7 +31,7 @@ _END_OF_LIST: Final = "k8s.io/initial-events-end"
 
 
 class WatchEvent(msgspec.Struct, frozen=True, gc=False):
-    """A change and its resourceVersion; `seen` is None for a bookmark. `size` is in bytes."""
+    """One watch event with its resourceVersion and size in bytes. `seen` is None for a bookmark."""
 
     version: str
     seen: Observation | None
@@ -68,7 +68,7 @@ class _Failure(msgspec.Struct, frozen=True):
 def watch(
     client: ApiClient, collection: Collection, version: str, timeout_s: int, patience_s: float | None = None
 ) -> Iterator[WatchEvent]:
-    """The changes after `version`, until the server ends the watch. Returns when it has accepted the watch.
+    """Start a watch from a resourceVersion; once it is accepted, return an iterator over its events.
 
     Raises as `ApiClient.stream_lines`, and RequestRefused for a refusal within the stream.
     """
@@ -82,18 +82,18 @@ def watch(
 
 
 def watch_list(client: ApiClient, collection: Collection) -> Iterator[WatchEvent]:
-    """All objects as they are now, then a bookmark that `ends_list` (KEP-3157). Raises as `watch`."""
+    """Stream all current objects, then a bookmark that marks their end (KEP-3157). Raises as `watch`."""
     query = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
     return _stream_watch_events(client, collection, {**query, "timeoutSeconds": WATCH_LIST_TIMEOUT_S})
 
 
 def fetch_resource_version(client: ApiClient, collection: Collection) -> str:
-    """The version that the storage of `collection` has reached. Raises as `ApiClient.get`."""
+    """Return the collection's current resourceVersion. Raises as `ApiClient.get`."""
     return client.get_and_decode(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
 
 
 def parse_resource_version(version: str) -> int:
-    """A resourceVersion as a number to compare (KEP-5504); 0 if a server has versions of another form."""
+    """Return a resourceVersion as a comparable number (KEP-5504); 0 if it is not numeric."""
     return int(version) if version.isdecimal() else 0
 
 
@@ -169,7 +169,7 @@ class _WatchedPod(TrimmedPod, kw_only=True):
     status: _WatchedStatus = msgspec.field(default_factory=_WatchedStatus)
 
     def __post_init__(self) -> None:
-        """The API server has set its requests."""
+        """Skip the defaulting of resource requests: the API server has already done it."""
 
 
 _decode: Final = msgspec.json.Decoder(_WatchedPod).decode
@@ -177,7 +177,7 @@ _decode_conditions: Final = msgspec.json.Decoder(list[TrimmedCondition] | None).
 
 
 def parse_pod_watch_line(line: bytes) -> tuple[str, Observation] | None:
-    """The version and the change in `line`; None unless it has a readable Pod, as API servers write it."""
+    """Parse a Pod's watch event in one pass into its resourceVersion and Observation; None on failure."""
     split = line.find(_OBJECT)
     change = _CHANGES.get(line[:split])
     if change is None or not line.endswith(_END):

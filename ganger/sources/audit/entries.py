@@ -25,10 +25,10 @@ NO_OBJECT: Final = msgspec.Raw(b"null")
 class AuditedRequest(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     """One API request in an audit log. `at` is when the API server received it, in microseconds.
 
-    `carried_out` is false for what was refused, only tried, or is not complete in this entry.
-    `sent` and `answer` are JSON: what was asked for, and the object that came of it or a Status; null where
-    the log has neither. `cut` means that the log had one that was too big for it. `selective` means that a
-    request for many objects was about some of them. `cluster` is empty where the entry does not name one.
+    `carried_out` is false for a rejected request, a dry run, or an audit stage before ResponseComplete.
+    `sent` and `answer` are the request and response bodies as JSON; null if not logged. `cut` marks a body
+    that was too big to log. `selective` marks a request with a label or field selector. `cluster` is the
+    cluster's name, or empty.
     """
 
     at: int
@@ -136,12 +136,12 @@ _log_entries: Final = msgspec.json.Decoder(_LogEntry)
 
 
 def is_audit_log(entries: Iterable[bytes]) -> bool:
-    """Whether one of `entries`, which are the lines of a file or all of it, contains a request."""
+    """Whether any of `entries` (a file's lines, or its whole text) contains an audited API request."""
     return any(request is not None for entry in entries for request in parse_audit_entry(entry))
 
 
 def parse_audit_entry(text: bytes) -> Iterator[AuditedRequest | None]:
-    """The requests in an entry, if it is of an audit log; None stands for one that cannot be read."""
+    """Yield the API requests in one audit log entry, and None for each that cannot be parsed."""
     if not any(mark in text for mark in _MARKS):
         return
     text = text.strip().removesuffix(b",")  # a list with an entry a line
@@ -160,17 +160,17 @@ def _decode_requests(text: bytes) -> Iterator[AuditedRequest | None]:
     try:
         event = _events.decode(text)
     except msgspec.ValidationError:
-        return _unwrap_requests(msgspec.json.decode(text))
+        return _find_nested_audit_requests(msgspec.json.decode(text))
     return iter([_request_from_audit_event(event)])
 
 
-def _unwrap_requests(value: Any) -> Iterator[AuditedRequest | None]:
+def _find_nested_audit_requests(value: Any) -> Iterator[AuditedRequest | None]:
     if isinstance(value, str):
         if value.lstrip().startswith(("{", "[")):
             yield from parse_audit_entry(value.encode())
     elif isinstance(value, list):
         for each in value:
-            yield from _unwrap_requests(each)
+            yield from _find_nested_audit_requests(each)
     elif isinstance(value, dict):
         try:
             if "protoPayload" in value:
@@ -183,13 +183,13 @@ def _unwrap_requests(value: Any) -> Iterator[AuditedRequest | None]:
                 )
             elif "apiVersion" not in value or "items" in value:  # else an object that only mentions one
                 for each in value.values():
-                    yield from _unwrap_requests(each)
+                    yield from _find_nested_audit_requests(each)
         except ValueError:
             yield None
 
 
 def _aks_row_to_audit_event(row: Mapping[str, Any]) -> dict[str, Any]:
-    """A row of a table of Azure as `audit.k8s.io/v1` has it; objects may stand in it as text."""
+    """Convert a row of Azure's AKSAudit table to an `audit.k8s.io/v1` Event, decoding JSON cells."""
     fields = {
         name: row[column] for column, name in _AKS_COLUMNS.items() if row.get(column) not in _EMPTY_CELLS
     }
@@ -260,7 +260,7 @@ def _has_dry_run_option(sent: msgspec.Raw) -> bool:
 
 
 def _json_object_on_one_line(found: msgspec.Raw) -> msgspec.Raw:
-    """An object on one line; null if there is a text or a list in its place."""
+    """Return a JSON object with its newlines replaced by spaces; JSON null for any other value."""
     text = bytes(found)
     return msgspec.Raw(text.replace(b"\n", b" ")) if text.startswith(b"{") else NO_OBJECT
 

@@ -115,7 +115,7 @@ class _Item(msgspec.Struct):
 
 
 class _Answer(_Item):
-    """The response to a request: an object, a list of some, or a Status; only an object has a name."""
+    """A logged response body: an object, a list or a Status. Only an object has `metadata.name`."""
 
     items: list[_Item] | None = None
 
@@ -134,12 +134,12 @@ class _Followed(NamedTuple):
     body: bytes
 
     def has_other_uid(self, uid: str) -> bool:
-        """Whether `uid` is that of another object, which had the same name."""
+        """Whether `uid` and this object's uid are both known and differ, as after a re-creation."""
         return bool(uid and self.uid) and uid != self.uid
 
 
 class _Unnamed(NamedTuple):
-    """Pods with one `generateName`: what was requested for each, None if that differs; and when."""
+    """The create requests with one `generateName`: their common body (None if they differ) and times."""
 
     sent: dict[str, Any] | None
     times: deque[int]
@@ -158,7 +158,7 @@ class _BoundedDict(dict[str, _T]):
 
 
 class FollowedObjects:
-    """The objects of a cluster, as far as its audit log has shown them."""
+    """Reconstructs a cluster's objects from the write requests in its audit log."""
 
     def __init__(self, resources: Mapping[tuple[str, str], str] = RESOURCES) -> None:
         self._resources = resources
@@ -171,7 +171,7 @@ class FollowedObjects:
         """By `namespace/prefix`."""
 
     def observations_from_request(self, request: AuditedRequest) -> Iterator[_Seen]:
-        """Yield the observations from `request`, which was carried out on one of the `resources`."""
+        """Apply a successful write request, and yield each changed object as a watch would show it."""
         place = ObjectAddress(request.api_group, request.resource, request.namespace, request.name)
         try:
             for where, seen in self._apply_request(place, request):
@@ -222,16 +222,18 @@ class FollowedObjects:
             yield from self._apply_request_body(place, early)
 
     def _apply_request_body(self, place: ObjectAddress, request: AuditedRequest) -> Iterator[_Seen]:
-        """Yield the observations from a request whose response is not in the log."""
+        """Update an object from the request body, since no response was logged; yield the change."""
         sent = msgspec.json.decode(request.sent)
         previous = self._known.get(place)
         if sent is None:
             if previous is None and place.name and place[:2] in FOREIGN_GANGS:  # its Pods refer to it
-                yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, {})))
+                yield self._store_object(
+                    place, _Followed("", 0, _build_object_from_request(place, request.at, {}))
+                )
             return
         uid = request.uid or (sent.get("metadata") or {}).get("uid") or ""
-        if previous is None and place[:2] == _PODS and _is_binding_or_unschedulable(request, sent):
-            yield from self._match_generate_name_pod(place)
+        if previous is None and place[:2] == _PODS and _binds_or_marks_unschedulable(request, sent):
+            yield from self._add_pod_from_unnamed_create(place)
             previous = self._known.get(place)
         if previous is not None and not previous.has_other_uid(uid):
             body = _object_after_request(msgspec.json.decode(previous.body), request, sent)
@@ -240,7 +242,9 @@ class FollowedObjects:
         elif uid:
             self._early[uid] = [*self._early.get(uid, ())[-4:], request]
         elif request.verb == "create" and not request.subresource and place.name:
-            yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, sent)))
+            yield self._store_object(
+                place, _Followed("", 0, _build_object_from_request(place, request.at, sent))
+            )
         elif request.verb == "create" and not request.subresource and place[:2] == _PODS:
             self._remember_generate_name_pod(request, sent)
 
@@ -250,7 +254,7 @@ class FollowedObjects:
         before.times.append(request.at)
         self._unnamed[key] = before if before.sent == sent else before._replace(sent=None)
 
-    def _match_generate_name_pod(self, place: ObjectAddress) -> Iterator[_Seen]:
+    def _add_pod_from_unnamed_create(self, place: ObjectAddress) -> Iterator[_Seen]:
         """Yield the Pod at `place`, if it matches an earlier create request with a `generateName`."""
         key = f"{place.namespace}/{place.name[:-_RANDOM_LETTERS]}"
         if key in self._unnamed:
@@ -259,17 +263,17 @@ class FollowedObjects:
             if not times:
                 del self._unnamed[key]
             if sent is not None:
-                yield self._store_object(place, _Followed("", 0, _object_from_request(place, at, sent)))
+                yield self._store_object(place, _Followed("", 0, _build_object_from_request(place, at, sent)))
 
     def _store_object(self, place: ObjectAddress, now: _Followed) -> _Seen:
-        """Store the trimmed object. An unreadable one is passed on, and the observer reports it."""
+        """Store the trimmed object and return its MODIFIED observation. An invalid one is not stored."""
         with suppress(msgspec.ValidationError):
             now = now._replace(body=_trim_object(place, now))
             self._known[place] = now
         return place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], now.body)
 
     def _apply_delete_collection(self, request: AuditedRequest, answer: _Answer | None) -> Iterator[_Seen]:
-        """The deletion of all objects of a kind in a namespace, or of those that the answer lists."""
+        """Yield the deletions by a `deletecollection`: of the response's items, else of all objects."""
         items = None if answer is None else answer.items
         if items is None and request.selective:
             return
@@ -299,14 +303,14 @@ def _object_after_request(
     return {**sent, "metadata": {**body["metadata"], **sent["metadata"]}}
 
 
-def _is_binding_or_unschedulable(request: AuditedRequest, sent: dict[str, Any]) -> bool:
+def _binds_or_marks_unschedulable(request: AuditedRequest, sent: dict[str, Any]) -> bool:
     conditions = (sent.get("status") or {}).get("conditions") or ()
     return request.subresource == "binding" or any(
         (each.get("type"), each.get("status")) == ("PodScheduled", "False") for each in conditions
     )
 
 
-def _object_from_request(place: ObjectAddress, at: int, sent: dict[str, Any]) -> bytes:
+def _build_object_from_request(place: ObjectAddress, at: int, sent: dict[str, Any]) -> bytes:
     """Build an object from its request, since the log lacks the API server's response."""
     metadata = {
         **(sent.get("metadata") or {}),
@@ -332,7 +336,7 @@ def _trim_object(place: ObjectAddress, now: _Followed) -> bytes:
 
 
 def _is_deleted_at_once(place: ObjectAddress, known: _Followed, request: AuditedRequest) -> bool:
-    """Whether an object is gone once its deletion was asked for: a Pod on a node ends there first."""
+    """Whether a delete request removes the object at once. A running Pod waits for its kubelet."""
     if place[:2] != _PODS or request.user.startswith(_KUBELET_USER_PREFIX):
         return True
     pod = _TRIMMING_DECODERS[_PODS].decode(known.body)

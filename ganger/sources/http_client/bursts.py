@@ -13,7 +13,7 @@ PAUSE_S: Final = 0.04
 
 
 class BurstReader(io.RawIOBase):
-    """The bytes of `stream`, which reads a socket. It pauses whenever it has read all that has arrived."""
+    """Reads a socket stream in bursts to save cpu: it sleeps briefly whenever no data is waiting."""
 
     def __init__(self, stream: io.BufferedReader, pause: Callable[[float], object] = time.sleep) -> None:
         self._stream = stream

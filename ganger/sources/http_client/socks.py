@@ -19,7 +19,7 @@ def connect_by_socks(proxy: SplitResult, host: str, port: int, timeout_s: float)
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         _authenticate(connection, *user_and_password(proxy))
-        _request_connect(connection, host, port)
+        _send_connect_command(connection, host, port)
     except BaseException:
         connection.close()
         raise
@@ -37,7 +37,7 @@ def _authenticate(connection: socket.socket, user: bytes, password: bytes) -> No
         raise OSError("it wants a user and a password")
 
 
-def _request_connect(connection: socket.socket, host: str, port: int) -> None:
+def _send_connect_command(connection: socket.socket, host: str, port: int) -> None:
     connection.sendall(b"\x05\x01\x00\x03" + _length_prefixed(host.encode("idna")) + port.to_bytes(2, "big"))
     _, code, _, kind = _recv_exactly(connection, 4)
     if code:

@@ -44,10 +44,10 @@ class ProxyFailed(Exception):
 
 
 class Connections:
-    """The connections of one client, through `proxy` if there is one. Up to `size` stay open for each server.
+    """One client's connection pools, with an optional proxy and up to `size` connections per server.
 
-    Each new one is secured by what `tls` gives then, since a client certificate can be renewed. It expects a
-    certificate for `server_name`, or else for the host of its URL.
+    `tls` is called for each new connection, so that renewed client certificates are used. The server's
+    certificate must match `server_name`, or else the URL's host.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class Connections:
         }
 
     def track_connection(self, connection: HTTPConnection, opened: socket.socket) -> None:
-        """Have `close` and `abort` end this connection. Raises OSError if `abort` came first."""
+        """Register a connection for `close` and `abort`. Raises OSError if `abort` was already called."""
         with self._lock:
             self.open.add(connection)
             self._sockets.add(opened)
@@ -87,7 +87,7 @@ class Connections:
             connection.close()
 
     def abort(self) -> None:
-        """Make all that reads or writes fail, now and later. For any thread."""
+        """Shut down all sockets, so that current and later I/O fails. Safe to call from any thread."""
         with self._lock:
             self.is_aborted = True
             for each in self._sockets:
@@ -101,7 +101,7 @@ class _PlainConnection(HTTPConnection):
         self._owner = owner
 
     def _new_conn(self) -> socket.socket:
-        """The hook that urllib3's own support of SOCKS uses."""
+        """Open the socket, through the SOCKS proxy if one is set. Overrides a hook of urllib3."""
         if self._owner.socks is None:
             return super()._new_conn()
         timeout_s = self.timeout if isinstance(self.timeout, int | float) else CONNECT_TIMEOUT_S
@@ -164,11 +164,11 @@ class NoAnswer(Exception):
 
 
 class NoRoute(Exception):
-    """A proxy or a redirect does not lead to the server. The message goes on after the name of the server."""
+    """A proxy or redirect failed to reach the server. Callers put the server's name before the message."""
 
 
 class Transport:
-    """Sends requests to `server`. Threads can share it, and up to `connections` stay open for them.
+    """A thread-safe HTTP client for one server, with a pool of persistent connections.
 
     `proxy`, `tls` and `server_name` are as for `Connections`. A user and password in the URL of `server` are
     sent over TLS only, and only if a request has no other `Authorization`.
@@ -192,7 +192,7 @@ class Transport:
         self._connections.close()
 
     def abort(self) -> None:
-        """Make the current requests and all later ones fail. For any thread."""
+        """Make the current requests and all later ones fail. Safe to call from any thread."""
         self._connections.abort()
 
     def request(
@@ -205,10 +205,10 @@ class Transport:
         patience_s: float,
         repeatable: bool = False,
     ) -> BaseHTTPResponse:
-        """Send a request. Only the response's head is read: give it to `read_body` or `stream_body`.
+        """Send a request; return the response with its body unread, for `read_body` or `stream_body`.
 
-        `target` is a path with its query, below the path of the server. No byte for `patience_s` seconds is
-        an error. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
+        `target` is a path with its query, below the path of the server. `patience_s` is the read timeout in
+        seconds. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
         Raises NoAnswer, NoRoute.
         """
         sent = HTTPHeaderDict({"User-Agent": "ganger"})
@@ -277,13 +277,13 @@ class Transport:
 
 
 def read_body(response: BaseHTTPResponse) -> bytes:
-    """The whole body, without its compression. Raises NoAnswer."""
+    """Return the whole response body, decompressed. Raises NoAnswer."""
     with _wrap_connection_errors():
         return response.read()
 
 
 def stream_body(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
-    """The body as it comes; `in_bursts`, some hundredths of a second later, for less cpu. Raises NoAnswer."""
+    """Yield the body's chunks as they arrive; `in_bursts` batches them to save cpu. Raises NoAnswer."""
     with _wrap_connection_errors(), response:
         if in_bursts:
             # Only below the chunks of HTTP can one see whether more has arrived. urllib3 has no hook there.

@@ -7,9 +7,9 @@ from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
 
 
 def parse_url(text: str, schemes: Container[str] = ("http", "https")) -> SplitResult | None:
-    """`text` as a URL with a host and one of `schemes`, which is http if it has none; None if it is no such.
+    """Parse a URL, with http as the default scheme; None if it is invalid or has another scheme.
 
-    An `@` after the host is refused: a `/`, `?` or `#` in a password has then ended the host too early.
+    An `@` after the host is invalid: it means that the password has an unescaped `/`, `?` or `#`.
     """
     try:
         url = urlsplit(text if "://" in text else f"http://{text}")

@@ -32,7 +32,7 @@ _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "up
 
 @dataclass(frozen=True)
 class AuditLog:
-    """Observations with their times in microseconds, in order, to be read once; and what the log lacks."""
+    """A parsed audit log: a one-shot iterator of observations by time (microseconds), and notes on gaps."""
 
     observations: Iterator[tuple[int, ObjectAddress, Observation]]
     lacks: Sequence[str]
@@ -42,7 +42,7 @@ class AuditLog:
 def open_audit_log(
     entries: Iterable[bytes], name: str, declared_kinds: Iterable[Kind] = ()
 ) -> Iterator[AuditLog]:
-    """Parse and sort all `entries`, and yield them as an audit log that messages call `name`.
+    """Parse and sort the entries, and yield them as an AuditLog. `name` is for error messages.
 
     Raises BadRequest if it is of several clusters, or has nothing about scheduling.
     """
@@ -58,7 +58,7 @@ def open_audit_log(
             elif (request.api_group, request.resource) in resources and _is_successful_write(request):
                 requests.add(request)
                 if (request.api_group, request.resource) in SCHEDULING_RESOURCES:
-                    omissions.count_request(request)
+                    omissions.note_request_contents(request)
                     clusters.add(request.cluster)
         if not clusters:
             raise BadRequest(f"{name}: no change of a Node, Pod or PodGroup is in this audit log")
@@ -76,7 +76,7 @@ def open_audit_log(
 
 
 def _is_successful_write(request: AuditedRequest) -> bool:
-    """Whether a request has changed its own object. A token or a scale is another object."""
+    """Whether a request changed the object itself, not a subresource such as `token` or `scale`."""
     about = (request.api_group, request.resource)
     if about not in SCHEDULING_RESOURCES and request.subresource not in ("", "status"):
         return False
@@ -102,7 +102,7 @@ class _Binding(msgspec.Struct):
 
 
 class AuditLogOmissions:
-    """Counts the contents of the requests that were carried out, to find what the log leaves out."""
+    """Finds what an audit log leaves out, such as response bodies, from its successful write requests."""
 
     def __init__(self) -> None:
         self._first = LATEST
@@ -117,7 +117,7 @@ class AuditLogOmissions:
     def count_truncated_entry(self) -> None:
         self._cut += 1
 
-    def count_request(self, request: AuditedRequest) -> None:
+    def note_request_contents(self, request: AuditedRequest) -> None:
         self._first = min(self._first, request.at)
         self._cut += request.cut
         resource = (request.api_group, request.resource)
@@ -216,7 +216,7 @@ _decode: Final = msgspec.json.Decoder(AuditedRequest).decode
 
 
 class RequestsByTime:
-    """Takes requests in any order, and gives them back by time. It has files while it is open."""
+    """Sorts audit requests by time, spilling to temporary files. Use it as a context manager."""
 
     def __init__(self, most: int = MAX_BUFFER_BYTES) -> None:
         self._most = most

@@ -50,9 +50,10 @@ from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 def write_dump(
     source: ObservationSource, file: BinaryIO, declarations: Sequence[JobKind] = ()
 ) -> tuple[Counter[str], list[str]]:
-    """Write what ganger reads of `source`, an object a line. Raises what reading `source` raises.
+    """Write a cluster's objects as a JSON List, one per line, trimmed to the fields that ganger reads.
 
-    Return how many objects of each kind were saved, and sentences about what the dump lacks.
+    Return the number of saved objects per kind, and sentences about what the dump lacks. Errors from reading
+    `source` propagate.
     """
     saved, lacks = Counter[str](), list(source.lacks)
     file.write(b'{"apiVersion":"v1","kind":"List","items":[')
@@ -97,9 +98,9 @@ _EXTRA_JOB_FIELDS: Final = fields(status=fields("completionTime"))
 
 
 def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict[str, Any] | None:
-    """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
+    """Return an object's manifest with only the fields that ganger reads; None for an irrelevant Event.
 
-    Raises one of PARSE_ERRORS, as an observer of the same object does.
+    Raises one of PARSE_ERRORS if the object is malformed.
     """
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
@@ -121,7 +122,7 @@ def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict
 
 @cache
 def _field_tree_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
-    """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
+    """Return the fields that a dump saves for a kind; only metadata for a kind that ganger doesn't read."""
     name, adapter = (api_group, kind), adapter_for_kind(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
@@ -159,7 +160,7 @@ def _field_trees_of_builtin_kind(kind: Kind) -> list[Fields]:
 
 
 def _union_of_fields(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
-    """Return the fields that are in either list. Pod templates retain `annotations`."""
+    """Merge two field trees. `annotations` names the annotations to retain in Pod templates."""
     union: dict[str, Fields | FieldContent] = {}
     for name in {**first, **second}:
         found = (each.get(name, each.get("*")) for each in (first, second))

@@ -39,7 +39,7 @@ from ganger.domain.workloads.user_job_kinds import (
     parse_job_kinds,
 )
 from ganger.sources.audit.entries import is_audit_log
-from ganger.sources.saved.dumps import infer_absent_device_classes, kinds_listed_as_empty, read_dump_metadata
+from ganger.sources.saved.dumps import infer_no_device_class_exists, kinds_listed_as_empty, read_dump_metadata
 from ganger.sources.saved.limits import MOST_OF_OBJECT
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages, release_mapped_pages
 from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, diagnose_file_without_objects
@@ -82,7 +82,7 @@ class _Metadata(msgspec.Struct, rename="camel"):
 
 
 class _Heading(msgspec.Struct, rename="camel", kw_only=True, omit_defaults=True):
-    """The fields that identify an object, and those with times."""
+    """The kind, name and timestamp fields of a Kubernetes object."""
 
     api_version: str | None = None
     event_time: Any = None
@@ -172,10 +172,11 @@ class BadSource(GangerError):
 
 @dataclass
 class ReadTally:
-    """The counts of the objects that were read and that were skipped, by kind; each object counts once.
+    """Counts the distinct objects that were read or skipped, by kind.
 
-    `notes` are other remarks on the files. `on_count` is called now and then with the number of objects.
-    `declarations` are those of the user. The kinds that they and the files declare are read, too.
+    `notes` collects warnings about the input. `on_count` is a progress callback that gets the number of
+    objects. `declarations` are the custom job kinds that the user or the files declare; these kinds are read,
+    too.
     """
 
     read: Counter[str] = field(default_factory=Counter)
@@ -186,7 +187,7 @@ class ReadTally:
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
     def count_and_check_needed(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
-        """Count an object, and return whether it is to be read. One of any kind is, if it `is_job`."""
+        """Count an object as read or skipped; return True if ganger needs its kind, or `is_job` is set."""
         wanted = is_job or is_needed_kind(api_group, kind) or self.is_kind_declared(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
@@ -196,7 +197,7 @@ class ReadTally:
         return wanted
 
     def add_if_job_kind_declaration(self, listed: ListedObject) -> bool:
-        """Add `listed` to the declared job kinds if it is one; return whether it is. Raises BadRequest."""
+        """Register the object if it declares a custom job kind; return True if so. Raises BadRequest."""
         if found := is_job_kind_manifest(listed.heading):
             in_file = parse_job_kinds([(msgspec.json.decode(listed.text), listed.place)])
             self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
@@ -211,7 +212,7 @@ class ReadTally:
 class TimedObservation(msgspec.Struct, frozen=True, gc=False):
     """An observation, its time in microseconds, and its place in its file.
 
-    An object of a saved list has its `key`, and as `version` its resourceVersion or 0.
+    Only objects from a saved list have a `key` (namespace/name) and a `version` (resourceVersion, or 0).
     """
 
     at: int
@@ -225,7 +226,7 @@ class TimedObservation(msgspec.Struct, frozen=True, gc=False):
 class ObservationSource:
     """The observed objects of a file or a cluster, in order, to be read once.
 
-    `if_empty` is the error if neither this source nor another one has anything.
+    `if_empty` is the error message to show if all sources are empty.
     """
 
     kind: str
@@ -248,7 +249,7 @@ class _Fields(msgspec.Struct):
 
 
 class _WatchLine(msgspec.Struct, frozen=True):
-    """A line of a watch: what an API server sends, with the kind or without."""
+    """One line of a saved Kubernetes watch stream."""
 
     type: Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
     object: dict[str, Any]
@@ -269,7 +270,7 @@ _CHANGES: Final[dict[str, Change]] = {"Add": "ADDED", "Update": "MODIFIED", "Del
 def open_file_source(
     path: Path, name: str, tally: ReadTally, namespace: str = "default", asked_kind: str = ""
 ) -> Iterator[ObservationSource]:
-    """Yield the observations in the file, folder or archive at `path`, which messages call `name`.
+    """Yield an ObservationSource for a file, folder or archive. `name` is for error messages.
 
     Listed objects without a namespace are in `namespace`. `asked_kind` is the kind in the user's question.
     Raises BadSource, BadRequest or BadArchive with line, field and rule, also while it is read.
@@ -282,7 +283,7 @@ def open_file_source(
             yield stream
             return
         saved = read_saved_files(path, name, only_scheduling=True, asked_kind=asked_kind)
-        if (content := _single_document_audit_log(saved)) is not None:
+        if (content := _content_if_json_audit_log(saved)) is not None:
             yield _audit_log_source([content], name, tally, opened)
         else:
             source = _object_list_source(saved, name, tally, namespace, asked_kind)
@@ -293,7 +294,7 @@ def open_file_source(
 def _try_open_watch_or_audit_log(
     path: Path, name: str, tally: ReadTally, opened: ExitStack
 ) -> ObservationSource | None:
-    """The watch or the audit log in a file with an entry a line; None for other files."""
+    """Open a file as a saved watch or an audit log with one entry per line; None if it is neither."""
     fields = _Fields()
     with _open_as_utf8(path) as file, suppress(BadArchive):
         if _BEGIN_OF_LIST.match(file.read(_SNIFF_BYTES)):  # it may be one line, which is slow to read as such
@@ -328,14 +329,14 @@ def _open_as_utf8(path: Path) -> Iterator[BinaryIO]:
 
 
 def _has_audit_log_lines(path: Path) -> bool:
-    """Whether one of the first lines of a file is of an audit log. Others may stand before it."""
+    """Whether any of the file's first 1000 lines is an audit log entry."""
     with _open_as_utf8(path) as file, suppress(BadArchive):
         lines = islice(read_universal_lines(file, most=MOST_OF_OBJECT), MAX_BLANK_LINES)
         return is_audit_log(takewhile(lambda line: not line.startswith(LOGS_MARKER), lines))
     return False
 
 
-def _single_document_audit_log(saved: SavedFiles) -> bytes | None:
+def _content_if_json_audit_log(saved: SavedFiles) -> bytes | None:
     """The text of a single file, if it is an audit log in one JSON document."""
     file = next((file for file in saved.files if not file.path), None)
     if (
@@ -366,8 +367,7 @@ def _audit_log_source(
 
 
 def _audit_observations(log: "AuditLog", name: str, tally: ReadTally) -> Iterator[TimedObservation]:
-    """The observations of an audit log. Like the times in objects, theirs are whole seconds: so those of a
-    second are written together, which takes half the time."""
+    """Yield an audit log's observations, with times cut to whole seconds so that writes can be batched."""
     for at, place, seen in log.observations:
         tally.count_and_check_needed(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
         yield TimedObservation(at - at % SECOND, seen, name)
@@ -421,7 +421,7 @@ def _watch_lines_to_observations(lines: Iterable[_Line], tally: ReadTally) -> It
 def _object_list_source(
     saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked_kind: str
 ) -> ObservationSource:
-    """Return the objects as of one moment: the newest time that one of them has."""
+    """Return saved objects as one snapshot, dated by the newest timestamp among them."""
     observations: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
     times: set[str] = set()
@@ -475,7 +475,7 @@ def _object_list_source(
             )
     at = _newest_time([*times, *(each.time for each in dumps)])
     asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))
-    asked_for += infer_absent_device_classes([each[0] for each in observations])
+    asked_for += infer_no_device_class_exists([each[0] for each in observations])
     tally.notes += saved.notes
     others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
     remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
@@ -492,9 +492,10 @@ def _object_list_source(
 
 
 def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
-    """The objects of `file`, each with its identity. In a folder or an archive, other data is passed over.
+    """Yield each object of `file` with its API group, kind and `namespace/name`.
 
-    Raises BadSource if a file is known to be something else, or to be cut off.
+    In a folder or archive, other data is skipped. Raises BadSource if the file is truncated or of another
+    format.
     """
     if not (file.path or file.parts or file.messages):
         raise BadSource(f"{file.name} {diagnose_file_without_objects(b'')}")
@@ -517,7 +518,7 @@ def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, 
 
 
 def _is_damaged_needed_object(body: dict[str, Any]) -> bool:
-    """Whether data without a kind or a name is a damaged object that scheduling reads, or a cut list."""
+    """Whether data without a kind or name is a truncated List, or a broken object that scheduling needs."""
     kind = body.get("kind")
     if kind is None:
         return "apiVersion" in body and "items" in body

@@ -36,10 +36,10 @@ def merge_object_lists(lists: Sequence[ObservationSource]) -> list[TimedObservat
 
 
 class ListDiff(NamedTuple):
-    """The first list and the changes to the second, in the order of time.
+    """Two snapshots of a cluster as one stream: the first snapshot, then the changes up to the second.
 
-    `before` and `after` are the times of the lists in microseconds. The second can be the older one: what it
-    changes is still dated after `before`.
+    `before` and `after` are the snapshots' times in microseconds. The changes are dated after `before`, even
+    if the second snapshot is older.
     """
 
     source: ObservationSource

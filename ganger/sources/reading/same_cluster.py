@@ -20,7 +20,7 @@ _MADE_ONCE: Final = frozenset(
 
 
 def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
-    """Raise BadSource if objects that every cluster has once have several uids."""
+    """Raise BadSource if a built-in object, such as the kube-system namespace, has two different uids."""
     first_seen: dict[tuple[str, str], tuple[str, str]] = {}
     for moment in moments:
         if moment.seen.kind not in (NAMESPACE.name, PRIORITY_CLASS.name):
@@ -36,8 +36,8 @@ def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
             )
 
 
-def check_pods_match_listed_nodes(moments: Iterable[TimedObservation]) -> None:
-    """Raise BadSource if there are Nodes, and Pods that run, but all on other Nodes."""
+def check_any_pod_on_listed_node(moments: Iterable[TimedObservation]) -> None:
+    """Raise BadSource if the input has Nodes and bound Pods, but no Pod is bound to one of its Nodes."""
     nodes: dict[str, str] = {}
     used: dict[str, str] = {}
     for moment in moments:

@@ -20,7 +20,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import decode_without_null
 from ganger.domain.workloads.user_job_kinds import job_kind_events
 from ganger.sources.reading.files import ObservationSource, TimedObservation
 from ganger.sources.reading.merge_lists import merge_object_lists
-from ganger.sources.reading.same_cluster import check_pods_match_listed_nodes
+from ganger.sources.reading.same_cluster import check_any_pod_on_listed_node
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
@@ -37,10 +37,10 @@ def write_sources_to_log(
     on_progress: Callable[[int], None] = lambda _: None,
     declarations: Sequence[JobKind] = (),
 ) -> list[NotUnderstood]:
-    """Write all of `sources` into an empty cluster, in the order of time. Return what could not be read.
+    """Write the observations to an empty cluster log in time order; return the unreadable objects.
 
-    Several are of one cluster: lists are taken as one moment of it. `on_progress` gets the number of
-    observations written. Raises StreamNotEmpty.
+    All sources must describe the same cluster; saved lists are merged into one snapshot. `on_progress` gets
+    the number of observations written. Raises StreamNotEmpty.
     """
     if cluster.state.position:
         raise StreamNotEmpty(cluster.log.stream, cluster.state.position)
@@ -73,7 +73,7 @@ def write_sources_to_log(
 
 
 def _merge_by_time(sources: Sequence[ObservationSource]) -> Iterator[TimedObservation]:
-    """Merge `sources` in the order of time. Of lists, groups come before the Pods that name them."""
+    """Merge the sources' observations by time. In saved lists, PodGroups come before their Pods."""
     lists = [source for source in sources if source.kind == "objects"]
     if len(lists) < len(sources):
         changes = heapq.merge(
@@ -90,15 +90,15 @@ def _merge_by_time(sources: Sequence[ObservationSource]) -> Iterator[TimedObserv
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
     moments = merge_object_lists(sources)
     if len(sources) > 1:
-        check_pods_match_listed_nodes(iter_releasing_mapped_pages(moments))
+        check_any_pod_on_listed_node(iter_releasing_mapped_pages(moments))
     newest = max(moment.at for moment in moments)
     return (TimedObservation(newest, moment.seen, moment.place) for moment in moments)
 
 
 def _backdate_node_to_creation(moment: TimedObservation, begin: int) -> TimedObservation:
-    """Date a Node that was listed beside a log back to its creation, but not before `begin`.
+    """Date a Node from a saved list at its creationTimestamp, but not before `begin`.
 
-    So questions about the past know the Nodes that the log does not describe.
+    This makes the Node exist in the past that a watch or audit log covers. Other kinds are unchanged.
     """
     if moment.seen.kind != NODE.name:
         return moment

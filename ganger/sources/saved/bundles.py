@@ -39,7 +39,7 @@ _MAX_MESSAGE_BYTES: Final = 2000
 
 
 def is_json_or_yaml_file_name(path: str) -> bool:
-    """Whether a file is named like JSON or YAML. macOS stores the attributes of `x` in `._x`."""
+    """Whether a file is named like JSON or YAML, and is not a macOS `._` attribute file."""
     return _OBJECT_FILE_NAME.search(path) is not None and not path.rpartition("/")[2].startswith("._")
 
 
@@ -48,7 +48,7 @@ def is_named_like_an_archive(path: str) -> bool:
 
 
 def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
-    """Whether the name or the text of a file has a kind that is read, or the one that is `asked` about."""
+    """Whether a file's name or text mentions a kind that ganger reads, or that the user asked about."""
     is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MAX_MESSAGE_BYTES
     return (
         is_named
@@ -61,10 +61,10 @@ def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
     )
 
 
-def is_needed_for_question(path: str, content: Text, asked: str) -> bool:
-    """Whether a question about the `asked` kind, or about all jobs, can have no answer without a file.
+def may_contain_needed_objects(path: str, content: Text, asked: str) -> bool:
+    """Whether a file may contain scheduling objects, or jobs of the `asked` kind (empty: any job kind).
 
-    Its path determines its kind. If not, it may have each kind that its text names.
+    The file's kind is inferred from its path if possible, else from the `kind:` fields in its text.
     """
     folder, _, name = path.rpartition("/")
     words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
@@ -81,7 +81,7 @@ def is_troubleshoot_errors_file(path: str) -> bool:
 
 
 def type_meta_from_path(path: str) -> dict[str, Any]:
-    """The `apiVersion` and `kind` of the objects in a file. Older bundles have arrays without them."""
+    """Infer `apiVersion` and `kind` from a path in a support bundle, whose objects may lack them."""
     found = _RESOURCE.search(path)
     kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
     return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
@@ -93,5 +93,5 @@ def is_cluster_info_file_name(path: str) -> bool:
 
 
 def is_cluster_info_output(content: Text, parts: int) -> bool:
-    """Whether a text with so many `parts` is the output of `kubectl cluster-info dump`."""
+    """Whether a text is the output of `kubectl cluster-info dump`. `parts` is its number of documents."""
     return parts > 1 and any(content.find(mark) >= 0 for mark in _CLUSTER_INFO)

@@ -25,7 +25,7 @@ _UNPACK: Final = "unpack it, and give the folder"
 
 
 class Member(NamedTuple):
-    """A file in a folder or an archive. It can be opened until the next one is asked for."""
+    """A file in a folder or an archive. It must be opened before the iteration moves to the next file."""
 
     path: str
     open: Callable[[], IO[bytes]]
@@ -124,7 +124,7 @@ class _ReadLimitedFile:
 
 
 class _ForwardOnlyFile(_ReadLimitedFile):
-    """A stream that seeks by reading, up to MOST_UNPACKED. `last` is what was read last."""
+    """A stream that seeks forward by reading, up to a size limit. `last` is the latest chunk read."""
 
     last = b""
     _position = 0

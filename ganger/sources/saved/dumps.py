@@ -27,7 +27,7 @@ _NO_CLASS: Final = re.compile(rb"device class (\S+) does not exist")
 
 
 class AskedKind(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A kind that was listed, by its name in a log; in all namespaces if it has none."""
+    """A kind that `ganger dump` listed, and in which namespace (empty: all)."""
 
     kind: str
     namespace: str = ""
@@ -65,10 +65,9 @@ def read_dump_metadata(file: SavedFile) -> list[DumpMetadata]:
 
 
 def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:
-    """The cluster-wide kinds about volumes and devices of which an empty list shows that none exists.
+    """Return the cluster-scoped volume and device kinds for which the file has an empty list.
 
-    kubectl calls every list `List`. Then only the name of the file shows the kind, as `deviceclasses.yaml`
-    does.
+    If the list's kind is just `List`, the kind is taken from the file name, such as `deviceclasses.yaml`.
     """
     stem = file.name.rpartition("/")[2].partition(".")[0].lower()
     found = []
@@ -81,8 +80,8 @@ def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:
     return found
 
 
-def infer_absent_device_classes(objects: Sequence[Observation]) -> list[KindListed]:
-    """Count DeviceClasses as listed if the scheduler reports each claimed one as missing."""
+def infer_no_device_class_exists(objects: Sequence[Observation]) -> list[KindListed]:
+    """Return a KindListed for DeviceClass if none was saved, and Pods report each claimed one as missing."""
 
     def find_device_class_names(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
         texts = (as_json(each.object) for each in iter_releasing_mapped_pages(objects) if each.kind in kinds)

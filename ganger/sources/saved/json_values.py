@@ -30,7 +30,7 @@ class NotJson(Exception):
 def json_value_end_offset(text: memoryview, start: int) -> int:
     """Return where the value at `start` and the blanks after it end. Raises NotJson.
 
-    msgspec decodes only whole texts, but its error names the first byte after the value, from 1.
+    The offset is taken from msgspec's "trailing characters" error, which counts bytes from 1.
     """
     try:
         _skip(text[start:])
@@ -55,8 +55,11 @@ def array_item_end_offsets(array: memoryview) -> Iterator[int]:
 
 
 class JsonList(NamedTuple):
-    """A list that ends at `end`. `ends` has the offsets of the bracket before its items, and of the comma or
-    bracket after each. `frame` is its text without the items, and empty for a bare array."""
+    """The byte offsets of a JSON list and of its items.
+
+    `ends` has the offset of the opening bracket, then of the comma or bracket after each item. `frame` is the
+    enclosing object's text without the items; empty for a bare array.
+    """
 
     end: int
     ends: "array[int]"
@@ -64,7 +67,7 @@ class JsonList(NamedTuple):
 
 
 def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonList | None:
-    """Locate the items of the array, or of the object with `items`, at `start`, in little memory.
+    """Find the item offsets of the JSON array or Kubernetes List at `start`, using little memory.
 
     None if it is something else. Raises NotJson if an item is malformed, and TooLarge.
     """
@@ -97,7 +100,7 @@ def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonL
 
 
 def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "array[int] | None":
-    """Return the offsets around the items of the array at `at`; None if empty, or an item is too large."""
+    """Return the offsets of a JSON array's brackets and commas; None if empty or an item is too large."""
     if _EMPTY.match(text, at, at + _MAX_FRAME_BYTES):
         return None
     ends, released = array("q", [at]), at

@@ -39,7 +39,7 @@ _ASK_FOR_LESS: Final = "ask the cluster itself with --context, or save fewer nam
 
 
 class ReadBudget:
-    """The remaining limits for reading the file, folder or archive `name`. Raises TooLarge at a limit."""
+    """Counts the bytes, objects and files read from one `-f` input, and raises TooLarge at a limit."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -52,9 +52,9 @@ class ReadBudget:
         return content.getvalue()
 
     def read_or_mmap_large_dump(self, file: IO[bytes]) -> Text:
-        """Read the rest of `file`. A large text goes into a temporary file, which is mapped.
+        """Read the rest of `file`. A large text is copied to a temporary file and memory-mapped.
 
-        The original is not mapped: the process would be killed if that got shorter meanwhile.
+        Mapping the original would crash the process if the file were truncated meanwhile.
         """
         beginning = file.read(WINDOW)
         if len(beginning) < WINDOW:
@@ -79,7 +79,7 @@ class ReadBudget:
             )
 
     def count_non_dump_bytes(self, size: int) -> None:
-        """Count bytes that are no lists or objects in JSON."""
+        """Count bytes of YAML and other text that is no JSON dump. Raises TooLarge at their limit."""
         self._of_others = self._check_text_size(self._of_others + size)
 
     def _check_text_size(self, size: int, advice: str = _ASK_FOR_LESS) -> int:
@@ -93,7 +93,7 @@ class ReadBudget:
         self._objects += count
 
     def check_object_count(self, more: int) -> None:
-        """Refuse so many `more` objects if they are too many, without counting them."""
+        """Raise TooLarge if `more` additional objects would exceed the limit. They are not counted."""
         if self._objects + more > MOST_OBJECTS:
             raise TooLarge(f"{self._name} has more than {MOST_OBJECTS:,} objects, the limit: {_ASK_FOR_LESS}")
 
@@ -104,7 +104,7 @@ class ReadBudget:
 
 
 def _estimate_non_object_bytes(piece: bytes) -> int:
-    """The bytes of `piece` beyond what its different objects may have. No cluster has an object twice."""
+    """Estimate the bytes of a chunk that are no Kubernetes objects, allowing 128 KiB per distinct object."""
     enough = len(piece) // _LARGE_OBJECT + 1
     if len(set(piece.split(_MARK, enough + 1)[1:-1])) == enough:  # the first few show it for a real cluster
         return 0

@@ -34,8 +34,8 @@ _MAX_MESSAGE_BYTES: Final = 2000
 def kubectl_message_at(content: Text, start: int) -> tuple[str, int] | None:
     """Return the kubectl warning or error that begins at `start`, and its end; None if none does.
 
-    The log of a container in `kubectl cluster-info dump` is one message without text. So are a
-    command after its prompt and a fence of Markdown, which are copied with the objects.
+    The message is empty for text to skip: a container's log in `kubectl cluster-info dump`, a pasted shell
+    command, or a Markdown fence.
     """
     if _BEGIN.match(content, start) is None:
         return None
@@ -57,7 +57,7 @@ def _end_of_line(content: Text, start: int) -> int:
 
 
 def is_kubectl_error_message(message: str) -> bool:
-    """Whether kubectl has left something out when it printed `message`."""
+    """Whether a message of kubectl is an error, which means that its output may be incomplete."""
     return _FAILED.match(message) is not None
 
 
@@ -93,7 +93,7 @@ def unsupported_format_message(beginning: bytes) -> str | None:
 def diagnose_file_without_objects(content: bytes) -> str | None:
     """Describe what is wrong with a file that has no readable objects; None if that is not known.
 
-    The text goes on after the name of the file.
+    Callers put the file's name before the text.
     """
     text = content.strip()
     if not text:
@@ -111,5 +111,5 @@ def diagnose_file_without_objects(content: bytes) -> str | None:
 
 
 def _is_truncated_yaml(text: bytes) -> bool:
-    """Whether the end of what kubectl has printed is missing: the kind after all items."""
+    """Whether kubectl's YAML output is cut off: it lacks the `kind:` line that follows the items."""
     return text.startswith(b"apiVersion:") and (_KIND.search(text) is None)

@@ -25,9 +25,9 @@ _PLACE: Final = re.compile(r"(?:, document \d+)?(?:, line (\d+))?")
 
 
 class SavedObject(msgspec.Struct, frozen=True, gc=False):
-    """An object as JSON text or as plain data, in the document `part` of the file `source`.
+    """A Kubernetes object from a saved file, as JSON text or a dict, with its location in the file.
 
-    `implied` has the `apiVersion` and `kind` that apply if it has none: those of a list such as `PodList`.
+    `implied` has defaults for its `apiVersion` and `kind`, taken from an enclosing list such as `PodList`.
     """
 
     content: memoryview | dict[str, Any]
@@ -51,12 +51,12 @@ class SavedObject(msgspec.Struct, frozen=True, gc=False):
 
 @lru_cache(maxsize=1)
 def _format_file_location(source: str, document: int, line: int) -> str:
-    """Cached, so that all items of a list share one text."""
+    """Return "FILE, document N, line N"; cached, so that all items of a list share one string."""
     return f"{source}, document {document}, line {line}"
 
 
 class _Frame(msgspec.Struct, rename="camel"):
-    """The fields that make a list."""
+    """The top-level fields of a Kubernetes List."""
 
     api_version: str | None = None
     items: msgspec.Raw = msgspec.Raw()
@@ -69,12 +69,16 @@ _frame: Final = msgspec.json.Decoder(_Frame).decode
 def objects_in_json(
     content: Text, part: TextPart, source: str, allowance: ReadBudget, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
-    """The objects in `part` of `content`. They are counted at once, and decoded when they are asked for.
+    """Return an iterator over the undecoded objects of one JSON document; they are counted up front.
 
-    `implied` applies to the items of a bare array. Raises TooLarge, and later BadRequest.
+    `implied` is the default `apiVersion` and `kind` for items of a bare array. Raises TooLarge, and later
+    BadRequest.
     """
     text = memoryview(content)
-    if part.listed is not None and (of_items := _item_type_meta(part.listed.frame, implied)) is not None:
+    if (
+        part.listed is not None
+        and (of_items := _api_version_and_kind_of_items(part.listed.frame, implied)) is not None
+    ):
         allowance.count_objects(len(part.listed.ends) - 1)
         spans = pairwise(part.listed.ends)
         return (SavedObject(text[start + 1 : end], of_items, source, part) for start, end in spans)
@@ -100,7 +104,7 @@ def objects_in_json(
     return (SavedObject(items[start + 1 : end], implied, source, part) for start, end in pairwise(ends))
 
 
-def _item_type_meta(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None:
+def _api_version_and_kind_of_items(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None:
     """Return the `apiVersion` and `kind` of the items of a JsonList; None if it is no list of objects."""
     if not frame:
         return of_array
@@ -113,7 +117,7 @@ def _item_type_meta(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | 
 
 
 def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
-    """Parse the objects in `text`, which begins `part`. Raises BadRequest with the line in the file."""
+    """Parse the objects in `text`. Raises BadRequest with the line in the file, counted from `part`."""
     from ganger.domain.admission.documents import read_documents  # it loads yaml
 
     try:

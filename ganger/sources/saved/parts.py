@@ -26,7 +26,7 @@ _MAX_FLOW_YAML_BYTES: Final = 1 << 20
 
 
 class TextPart(NamedTuple):
-    """The `index`-th document of a text, which begins in `line`; both count from 1."""
+    """The byte range of one JSON or YAML document in a file. `index` and `line` count from 1."""
 
     start: int
     end: int
@@ -87,7 +87,7 @@ def _skip_blanks(content: Text, start: int, allowance: ReadBudget) -> int:
 def _scan_json_document(
     content: Text, view: memoryview, start: int, name: str, index: int, allowance: ReadBudget
 ) -> JsonList | int | None:
-    """Return the list at `start`, or the end of another JSON value; None if it may be flow-style YAML."""
+    """Return a JSON list's item offsets, or another value's end offset; None if it may be flow-style YAML."""
     stop = len(content)
     try:
         if not isinstance(content, bytes) and (listed := scan_json_list(view, start, allowance)):
@@ -104,11 +104,11 @@ def _scan_json_document(
         if len(content) - start <= _MAX_FLOW_YAML_BYTES or content.find(b'"', start, error.offset) < 0:
             return None
         line = content.count(b"\n", 0, error.offset) + 1
-        column = error.offset - _line_break_before(content, error.offset)
+        column = error.offset - _previous_newline_offset(content, error.offset)
         raise BadRequest(f"{name}, document {index}, line {line}, column {column}: {error}") from error
 
 
-def _line_break_before(content: Text, offset: int) -> int:
+def _previous_newline_offset(content: Text, offset: int) -> int:
     for end in range(offset, 0, -WINDOW):
         if (found := content.rfind(b"\n", max(end - WINDOW, 0), end)) >= 0:
             return found

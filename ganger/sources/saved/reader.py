@@ -51,7 +51,7 @@ class SavedFile:
             yield from document
 
     def max_value_count(self) -> int:
-        """Return an upper bound on the file's values, without aliases: each follows one of these marks."""
+        """Estimate an upper bound on the file's values (ignoring YAML aliases) by counting separators."""
         of_json = (b",", b"[", b"{")
         return sum(
             self.content.count(mark, part.start, part.end)
@@ -62,7 +62,7 @@ class SavedFile:
 
 @dataclass
 class SavedFiles:
-    """Files in the order of their paths. `lacks` lists what they leave out, `notes` what else to know."""
+    """The input files, sorted by path. `lacks` warns of missing objects; `notes` has other remarks."""
 
     files: list[SavedFile] = field(default_factory=list)
     lacks: list[str] = field(default_factory=list)
@@ -70,19 +70,19 @@ class SavedFiles:
 
     @contextmanager
     def skip_errors_if_unneeded(self, file: SavedFile, asked: str) -> Iterator[None]:
-        """Turn an error in one file of a bundle into a warning, unless the question needs that file."""
+        """Turn an error in a bundle's file into a warning, unless the file may have needed objects."""
         try:
             yield
         except TooLarge:
             raise
         except GangerError as error:
-            if not file.path or bundles.is_needed_for_question(file.path, file.content, asked):
+            if not file.path or bundles.may_contain_needed_objects(file.path, file.content, asked):
                 raise
             self.lacks.append(f"a file cannot be read, so objects may be missing: {error}")
 
 
 def is_folder_or_archive(path: Path) -> bool:
-    """Raises BadArchive."""
+    """Whether `path` is a folder, or a tar or zip archive. Raises BadArchive."""
     if path.is_dir():
         return True
     with path.open("rb") as file:
@@ -97,10 +97,10 @@ def read_saved_files(
     only_scheduling: bool = False,
     asked_kind: str = "",
 ) -> SavedFiles:
-    """Read the files in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
+    """Read a file, pipe, folder or archive, and split its files into documents.
 
-    With `only_scheduling`, the files of a folder or an archive are passed over that name no kind of use.
-    `asked_kind` is the kind in the user's question.
+    `name` is for messages. `only_scheduling` skips files that mention neither a kind that ganger reads nor
+    `asked_kind`, the kind in the user's question. Raises BadRequest, BadArchive and TooLarge.
     """
     reading = _FileCollector(name, only_scheduling=only_scheduling, asked=asked_kind)
     if not isinstance(source, Path):
@@ -113,11 +113,11 @@ def read_saved_files(
             reading.add_file(
                 file if file.seekable() else BytesIO(ReadBudget(name).read_all_within_limit(file))
             )
-    return reading.split_and_finish()
+    return reading.split_files_into_documents()
 
 
 class _FileCollector:
-    """The first step: finds the files, splits them into parts, and counts their objects."""
+    """Finds the input files, splits them into documents, and counts their objects."""
 
     def __init__(self, name: str, *, only_scheduling: bool, asked: str) -> None:
         self._asked = asked
@@ -165,7 +165,7 @@ class _FileCollector:
             self._others += 1
         release_mapped_pages()
 
-    def split_and_finish(self) -> SavedFiles:
+    def split_files_into_documents(self) -> SavedFiles:
         saved = self._saved
         saved.files.sort(key=lambda file: file.path.split("/"))
         if self._archives:

@@ -41,7 +41,9 @@ def objects_in_yaml(
     def parse_each_item() -> Iterator[SavedObject]:
         done = 0
         try:
-            kind = implied if first == part.start else _item_type_meta(content, part, first, last)
+            kind = (
+                implied if first == part.start else _api_version_and_kind_of_items(content, part, first, last)
+            )
             starts = re.compile(b"\n" + dash).finditer(content, first, last)
             for start, end in pairwise(chain([first], (each.start() + 1 for each in starts), [last])):
                 check_object_size(end - start, source, part)
@@ -59,8 +61,8 @@ def objects_in_yaml(
     return parse_each_item()
 
 
-def _item_type_meta(content: Text, part: TextPart, first: int, last: int) -> dict[str, Any]:
-    """Return the type of a YAML list's items, from `first` to `last`. Raises BadRequest for no list."""
+def _api_version_and_kind_of_items(content: Text, part: TextPart, first: int, last: int) -> dict[str, Any]:
+    """Return the `apiVersion` and `kind` of a YAML List's items. Raises BadRequest if it is no List."""
     before = content[part.start : content.rfind(b"items:", part.start, first)]
     frames = [each.value for each in read_documents(before + b"items: 0\n" + content[last : part.end], "")]
     if not str(frames[0].get("kind")).endswith(LIST):
@@ -125,7 +127,11 @@ _harmless: set[bytes] = set()
 
 
 def try_fast_yaml_parse(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
-    """The object in `text`, and its JSON without null fields if that is at hand; None in case of doubt."""
+    """Parse a YAML object with ryaml; None if the result might differ from the standard parser's.
+
+    Also returns the object as JSON without null fields, or None for that if the nulls cannot be cheaply
+    removed.
+    """
     if len(text) > _MAX_BYTES:
         return None
     try:
@@ -144,10 +150,9 @@ def try_fast_yaml_parse(text: bytes) -> tuple[dict[str, Any], bytes | None] | No
 
 
 def _parse_pod_with_cached_env(text: bytes) -> Any:
-    """The Pod in `text`, whose `env` is parsed only once for all replicas; None if it is something else.
+    """Parse a Pod's YAML, reusing the parsed `env` lists of earlier Pods; None if that is not possible.
 
-    An `env` that was seen before is replaced by a number.
-    If that shows up in a container, the lines were its value.
+    Each known `env` block is replaced by a placeholder number before parsing, and put back afterwards.
     """
     rest, cut, done = [], {}, 0
     for mark, found in enumerate(_ENV.finditer(text), _MARK):
@@ -176,7 +181,7 @@ def _parse_pod_with_cached_env(text: bytes) -> Any:
 
 @lru_cache(maxsize=_ENV_CACHE_SIZE)
 def _occurrence_counter(_lines: bytes) -> Iterator[int]:
-    """Return a counter of how often these lines were seen. Unique ones are cheaper to parse in place."""
+    """Return the counter of how often an `env` block was seen; only repeated blocks are worth caching."""
     return count()
 
 
@@ -190,7 +195,7 @@ def _parse_container_env_yaml(lines: bytes) -> Any:
 
 
 def _load_with_ryaml_if_safe(text: bytes) -> Any:
-    """Parse YAML with ryaml; None if its result could differ. Raises ValueError if malformed."""
+    """Parse YAML with ryaml; None if the standard parser might disagree. Raises ValueError if malformed."""
     import ryaml
 
     return ryaml.loads(text.decode()) if _is_safe_for_ryaml(text) else None

@@ -9,7 +9,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.log_window import build_window_beginning
+from ganger.replay.exporting.log_window import build_start_with_older_events
 from ganger.store.beginning_rows import ForkOrigin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead
@@ -30,10 +30,10 @@ LIMITS = Limits(seconds=0.1)
 
 
 class Fork:
-    """A copy of `parent` at `moment`, which can then change. `body` is the encoded State.
+    """An in-memory copy of a cluster at a past or present moment. `body` is its encoded State.
 
-    Later requests to the parent, up to position `head`, are made to the fork at the same times. The parent's
-    log is read but never written. `attempts` counts those in the fork.
+    It replays the parent's later requests, up to log position `head`, at their original times, and never
+    writes to the parent's log. `attempts` counts the fork's scheduling attempts.
     """
 
     def __init__(self, parent: Cluster, moment: Moment, body: bytes, head: int) -> None:
@@ -58,7 +58,7 @@ class Fork:
         return due is not None and due <= self.clock.now()
 
     def step_worker(self, attempts: int = LIMITS.decisions) -> bool:
-        """Let nodes act if that is due, else make at most `attempts` attempts; False if nothing was due."""
+        """Run due node actions, or else up to `attempts` scheduling attempts; False if none was due."""
         self._worker.limits = LIMITS._replace(decisions=attempts)
         return self._worker.step()
 
@@ -71,7 +71,7 @@ class Fork:
         return True
 
     def next_worker_time(self) -> int | None:
-        """Return when `step_worker`, as last called, next has work; None if only an event can cause any."""
+        """Return when the worker next has work under its last attempt limit; None if it is idle."""
         return self._worker.next_due()
 
     @property
@@ -84,7 +84,7 @@ class Fork:
 
 
 class AttemptSchedule:
-    """The times of the scheduling attempts in `log` after `after` up to `until`, for a fork to repeat."""
+    """The times of the scheduling attempts in a range of the log, so that a fork can repeat them."""
 
     def __init__(self, log: EventLog, after: int, until: int) -> None:
         found = log.events_of_type(ATTEMPT, after=after, until=until)
@@ -93,8 +93,7 @@ class AttemptSchedule:
         self._passed = 0
 
     def next_attempt_time(self, fork: Fork) -> int | None:
-        """The time of the next attempt of `fork` in the log; None if a request comes first, or there is
-        none."""
+        """Return when the next logged attempt is due; None if a request comes first or none is left."""
         while self._next is not None and self._passed < fork.attempts:
             self._next = next(self._attempts, None)
             self._passed += 1
@@ -109,7 +108,7 @@ class AttemptSchedule:
 
 
 def attempt_schedule_of(parent: Cluster, after: int, until: int) -> AttemptSchedule | None:
-    """Return the attempts of `parent` between two positions; None for a record, which has none."""
+    """Return the scheduling attempts between two log positions; None for an observed cluster."""
     return None if parent.is_observed else AttemptSchedule(parent.log, after, until)
 
 
@@ -123,15 +122,15 @@ def save_fork(fork: Fork, name: str) -> LogHead:
     origin = ForkOrigin(branch.trunk.stream, branch.base.position, branch.base.hash)
     with SpooledTemporaryFile(max_size=_MAX_IN_MEMORY_BYTES) as file:
         out = cast(BinaryIO, file)
-        export_log(branch, out, beginning=build_window_beginning(fork.cluster, branch.base.position))
+        export_log(branch, out, beginning=build_start_with_older_events(fork.cluster, branch.base.position))
         file.seek(0)
         return import_log(branch.store, name, out, origin=origin)
 
 
 def create_forks(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
-    """Create `count` forks of `parent` at `moment`, the end of a batch. They replay its log to `head`.
+    """Create `count` forks of a cluster at `moment`, which must be the end of an event batch.
 
-    Raises Expired.
+    They replay the parent's log up to position `head`. Raises Expired if the moment is not in the log.
     """
     with parent.lock:
         present = parent.state.position == moment.position
@@ -149,9 +148,9 @@ def run_forks_in_lockstep(
 ) -> bool:
     """Run `forks`, whose clocks are equal, from one due step to the next until nothing is due.
 
-    With a `pace`, the first fork, in which nothing was changed, makes its attempts at the times in the log,
-    after the requests that these had seen. In the log, entities may have waited because the worker was busy
-    or stopped. The other forks then wait, too.
+    With a `pace`, the first (unchanged) fork makes each scheduling attempt at its logged time, after the
+    requests that preceded it. In the log, entities may have waited because the worker was busy or stopped.
+    The other forks then wait, too.
 
     Ends at `until` (microseconds) if that comes first. Returns False if `is_past_deadline` returned True
     before. It is called between steps, so all forks have then reached the same time. `should_stop` is called

@@ -45,8 +45,8 @@ class StartInFork(WhatIfPart, frozen=True, kw_only=True):
 class TimelineRecorder:
     """Records when the jobs of `fork` wait and run, and which resources are in use.
 
-    `start` is when it reached `goal`. `active` are the jobs that wait or run now, and `turns` has for each
-    job the times at which that changed.
+    `start` is when the job in question (`goal`) started. `active` are the jobs that wait or run now, and
+    `turns` has for each job the times at which that changed.
     """
 
     def __init__(self, fork: Fork, goal: StartGoal) -> None:
@@ -61,7 +61,7 @@ class TimelineRecorder:
         fork.cluster.listen(self._count_victims)
 
     def record_state(self) -> None:
-        """Record the State. Call this each time before the clock moves on."""
+        """Record the current resource use and job states. Call this before each clock advance."""
         state, now = self._fork.state, self._fork.clock.now()
         self._totals.append((now, totals_of(state)))
         active = _activity_by_job(state)
@@ -90,7 +90,7 @@ class TimelineRecorder:
         )
 
     def resources_at(self, time: int, wanted: str) -> dict[str, ResourceInTime]:
-        """Return the use of the offered resources and of `wanted` at `time`, from the first record on."""
+        """Return the recorded usage at `time` of all node resources, plus the resource `wanted`."""
         _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
         return resource_amounts_in(totals, [wanted])
 

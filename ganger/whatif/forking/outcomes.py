@@ -137,7 +137,7 @@ class OutcomeTracker:
         )
 
     def unread_kinds_for(self, entity: str) -> tuple[str, ...]:
-        """The kinds that were not read, and that may refuse the Pods of `entity` which the fork has bound."""
+        """Return the unread object kinds that could invalidate the fork's placement of these Pods."""
         state = self._fork.state
         if state.observed is None:
             return ()
@@ -145,7 +145,7 @@ class OutcomeTracker:
         return tuple(kind.name for kind in unread_kinds_needed_by(state, placed))
 
     def unmodelled_reasons_for(self, entity: str) -> tuple[str, ...]:
-        """Return the real scheduler's reasons that ganger does not find, if the fork has bound `entity`."""
+        """Return the real scheduler's refusal reasons that ganger lacks, if the fork bound the Pods."""
         return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
 
     def _record_events(self, state: State, events: Iterable[Event]) -> None:
@@ -224,7 +224,7 @@ def _unfinished_pods(state: State, kind: str, key: str) -> list[Pod]:
 
 
 def _unmodelled_refusal_reasons(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Yield entities with volumes and room that the real scheduler refuses, with its unmodelled reasons."""
+    """Yield groups and Pods with volumes that fit for ganger, with the real scheduler's refusal reasons."""
     for entity in state.queue.entities.values() if state.observed is not None else ():
         pods = [pod for pod in state.pending_pods_of(entity) if pod.spec.volumes is not None]
         reasons = unmodelled_reasons_for_pods(

@@ -52,13 +52,13 @@ class RecordedPodTimes(msgspec.Struct, kw_only=True):
         """Return True if the Pod was stopped before it finished, other than by preemption."""
         return self.stopped is not None and self.phase is None and not self.preempted
 
-    def finish_time_from(self, start: int | None) -> int | None:
+    def finish_time_if_started_at(self, start: int | None) -> int | None:
         """Return when the Pod finishes if it gets its node at `start`; None if that is not known."""
         if self.preempted or self.phase is None:
             return None
         return _shifted_end_time(self.ended, self.placed, start)
 
-    def shutdown_time_from(self, eviction: int) -> int | None:
+    def shutdown_time_if_evicted_at(self, eviction: int) -> int | None:
         """Return when the Pod has shut down if it is evicted at `eviction`; None if that is not known."""
         if self.placed is None or self.phase is not None:
             return None
@@ -68,7 +68,7 @@ class RecordedPodTimes(msgspec.Struct, kw_only=True):
 def read_pod_times(
     log: EventLog, key: str, *, after: int, until: int, placed: int | None = None
 ) -> RecordedPodTimes:
-    """Read the times of the first Pod `key` between two positions. Pass `placed` if it had a node before."""
+    """Read a Pod's lifecycle times from a range of the log. `placed` is its bind time, if earlier."""
     life = RecordedPodTimes(placed=placed)
     for stored in log.history(f"Pod/{key}", after=after, until=until):
         match EVENT_READER.decode_event(stored.type, stored.line).payload:
@@ -130,7 +130,7 @@ def _shifted_end_time(end: int | None, begin: int | None, new_begin: int | None)
 
 @dataclass(eq=False, slots=True)
 class ReplayedPod:
-    """A Pod of the record, with the position of a `manifest` there. `started` is its start in the fork."""
+    """A recorded Pod that a fork replays. `manifest` is a log position, `started` its start in the fork."""
 
     key: str
     uid: str
@@ -164,9 +164,9 @@ class ReplayedPod:
             return life.gone if pod.deletion is None else self.life.gone
         if pod.deletion_observed:
             return self.life.ended
-        evicted = None if pod.deletion is None else self.life.shutdown_time_from(pod.deletion.at)
+        evicted = None if pod.deletion is None else self.life.shutdown_time_if_evicted_at(pod.deletion.at)
         if not life.was_deleted:
-            return earliest_time(evicted, life.finish_time_from(self.started))
+            return earliest_time(evicted, life.finish_time_if_started_at(self.started))
         shuts_down = life is self.life and pod.bound_to is not None
         return earliest_time(evicted, life.ended if shuts_down else life.stopped)
 
@@ -178,9 +178,9 @@ class _PodAtFork(NamedTuple):
 
 
 class PodReplayer:
-    """Creates and ends in a new `fork` the Pods that `log` has recorded, up to position `until`.
+    """Replays the creation and the end of recorded Pods in a fork, up to log position `until`.
 
-    The life of a Pod is read when the first event concerns it, so the cost follows the simulated time.
+    A Pod's times are read lazily, at its first event, so a short simulation reads little.
     """
 
     def __init__(self, log: EventLog, fork: Cluster, until: int) -> None:
@@ -197,7 +197,7 @@ class PodReplayer:
         fork.listen(self._reschedule_changed_pods)
 
     def pods_with_key(self, key: str) -> list[ReplayedPod]:
-        """The Pods with this key that still matter. The last is the newest in the record."""
+        """Return the replayed Pods that share this namespace and name, the newest last."""
         if (old := self._unread.pop(key, None)) is not None:
             life = read_pod_times(self._log, key, after=self._after, until=self._until, placed=old.placed)
             self._named[key].append(ReplayedPod(key, old.uid, old.manifest, life, life, old.placed))
@@ -217,7 +217,7 @@ class PodReplayer:
         self.schedule_next_step(new)
 
     def schedule_next_step(self, recorded: ReplayedPod) -> None:
-        """Put the next step of `recorded` on the heap. Stale entries are dropped when they surface."""
+        """Queue the Pod's next creation, end or removal. Stale heap entries are dropped later."""
         if (due := recorded.next_step_time(self._fork.state)) is not None:
             heapq.heappush(self._plans, (due, next(self._order), recorded))
 
@@ -244,8 +244,8 @@ class PodReplayer:
         else:
             batch.remove(POD, pod.key)
 
-    def spared_pods_without_end_time(self) -> list[str]:
-        """The keys of the spared Pods which run in the fork, and for which the record has no end."""
+    def pods_with_unknown_run_time(self) -> list[str]:
+        """Return the keys of Pods preempted only in the recording, whose run time is thus unknown."""
         return [
             each.key
             for named in self._named.values()
@@ -282,7 +282,7 @@ _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 
 class RecordReplayer(RequestReplayer):
-    """Replays in `fork` the requests that `record` has observed. `PodReplayer` starts and ends Pods."""
+    """Replays in a fork the user requests recorded from a real cluster. `PodReplayer` handles Pods."""
 
     def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
         super().__init__(record, fork, until)
@@ -300,7 +300,7 @@ class RecordReplayer(RequestReplayer):
 
     @property
     def pods_without_end(self) -> list[str]:
-        return self._pods.spared_pods_without_end_time()
+        return self._pods.pods_with_unknown_run_time()
 
     def replay_next(self) -> None:
         due = self._pods.next_due()
@@ -338,7 +338,7 @@ class RecordReplayer(RequestReplayer):
                 batch.payloads.append(group)
                 return True
             case ev.ObjectObserved() | ev.ObjectGone() as change:
-                batch.payloads += _read_only_change_events(self._fork.state, change)
+                batch.payloads += _edit_events_of_read_only_object(self._fork.state, change)
                 return False  # no request to the scheduler
             case _:
                 return super()._replay_event(batch, event)
@@ -354,12 +354,15 @@ class RecordReplayer(RequestReplayer):
         return True
 
     def _is_group_terminating(self, added: ev.Added) -> bool:
-        """Whether the fork still has a deleted group with this name. Its Pods pass to the new one."""
+        """Return True if a group of the same name is still terminating in the fork.
+
+        The new group then takes over its Pods.
+        """
         old = self._fork.state.groups_of_kind(ev.kind_of(added)).get(added.key)
         return old is not None and old.deletion is not None
 
     def _pop_replaced_victim(self, added: ev.PodAdded) -> ReplayedPod | None:
-        """Pop the preempted Pod that `added` replaces: its controller's of the same name, else the first."""
+        """Pop the preempted Pod of the same controller that a new Pod replaces, preferring its name."""
         victims = self._victims.get(_replacement_key(added.key, msgspec.json.decode(added.object)))
         return victims.pop(added.key if added.key in victims else next(iter(victims))) if victims else None
 
@@ -394,9 +397,10 @@ class RecordReplayer(RequestReplayer):
             self._last_member[group] = recorded.life
 
     def _delete_group(self, batch: Batch, key: str) -> None:
-        """Delete a PodGroup. It stays while it has Pods that have ended only in the record.
+        """Delete a PodGroup; it stays terminating while the fork runs Pods that the recording has stopped.
 
-        Spared Pods end as its last member did. If that was deleted, the job was cancelled, so all go.
+        Pods preempted only in the recording end as the group's last member did. If that member was deleted,
+        the job was cancelled, so all its Pods are deleted.
         """
         state, last = self._fork.state, self._last_member.pop(key, None)
         if key not in state.groups:
@@ -427,7 +431,7 @@ def _replacement_key(key: str, pod: Mapping[str, Any]) -> str:
 
 
 def _merge_update_into_pod_added(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
-    """`creation` with a change that came before the Pod had a node, such as the removal of a gate."""
+    """Return the PodAdded event with an update folded in, such as a removed gate; unchanged once bound."""
     if changed.node is not None:
         return creation
     manifest = (
@@ -437,7 +441,7 @@ def _merge_update_into_pod_added(creation: ev.PodAdded, changed: ev.PodUpdated) 
 
 
 def _strip_runtime_fields(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
-    """Return the Pod without what its scheduler and kubelet wrote. Its deletion stays if `deleted`."""
+    """Return the Pod without phase, start time, nominated node and, unless `deleted`, deletion fields."""
     manifest = msgspec.json.decode(pod)
     for field in ("phase", "startTime", "nominatedNodeName"):
         manifest.get("status", {}).pop(field, None)
@@ -447,7 +451,7 @@ def _strip_runtime_fields(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
 
 
 def _delete_group_once_empty(batch: Batch, kind: Kind, key: str) -> None:
-    """Delete a group so that only its members block that. Nothing in a fork removes other finalizers."""
+    """Delete a group, retaining only the finalizer that waits for its Pods: a fork removes no others."""
     group = existing_manifest(batch, kind, key)
     metadata = {**group["metadata"], "finalizers": [PROTECTION_FINALIZER] if kind is POD_GROUP else []}
     metadata.pop("deletionTimestamp", None)
@@ -455,7 +459,9 @@ def _delete_group_once_empty(batch: Batch, kind: Kind, key: str) -> None:
     batch.delete(kind, key)
 
 
-def _read_only_change_events(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
+def _edit_events_of_read_only_object(
+    state: State, change: ev.ObjectObserved | ev.ObjectGone
+) -> list[ev.Payload]:
     """Return the events for a user's change of a read-only object. Statuses and Events are dropped."""
     existing = state.read_objects.get(change.kind, {}).get(change.key)
     if isinstance(change, ev.ObjectGone):

@@ -32,10 +32,10 @@ _Update = TypeVar("_Update", bound=ev.Updated)
 
 
 class RequestReplayer:
-    """Replays in `fork` the later requests to `parent`, up to position `until`, in the order of the log.
+    """Replays in a fork the user requests that the parent cluster logged later, up to position `until`.
 
-    `made` has the positions of those that were made. Others were no longer possible, such as changes of a
-    deleted object.
+    `made` has the log positions of the replayed requests. Impossible ones, such as an edit of a deleted
+    object, are skipped.
     """
 
     def __init__(self, parent: Cluster, fork: Cluster, until: int) -> None:
@@ -56,7 +56,7 @@ class RequestReplayer:
 
     @property
     def pods_without_end(self) -> list[str]:
-        """The keys of Pods which go on running in the fork because a record does not have their run time."""
+        """The keys of Pods that never end in the fork because their run time was not recorded."""
         return []
 
     def replay_next(self) -> None:
@@ -152,7 +152,7 @@ def replay_pod_update(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdat
 
 
 def _with_fork_device_allocation(batch: Batch, updated: _Update) -> _Update:
-    """Return `updated` with the devices that its ResourceClaim has in this fork, not those in the log."""
+    """Return a ResourceClaim update with the fork's device allocation in place of the logged one."""
     if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
         return updated
     in_fork, requested = (

@@ -17,7 +17,7 @@ from ganger.why.answer.conclusions import Conclusions, VerdictComparison
 from ganger.why.answer.outlook import wait_history_of_case
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.group_names import group_titles_in_cluster
+from ganger.why.case.group_names import group_display_names
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -34,7 +34,7 @@ _PREFIX_BY_EFFECT: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNK
 
 
 def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
-    """Build the Conclusions for a case. At level 0 they lack the wait and Kueue's admission."""
+    """Build a job's Conclusions. Detail level 0 omits the wait history and Kueue's admission."""
     findings, started = remedied.findings, has_started(case, remedied.findings)
     analysis = _analysis_without_pods(case) if case.unit is None else case.unit.analysis
     status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), WaitSummary()
@@ -62,7 +62,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
-        titles=group_titles_in_cluster(case),
+        titles=group_display_names(case),
     )
 
 
@@ -85,7 +85,7 @@ def _kueue_admission(case: Case) -> Admission | None:
 def _compare_with_cluster_verdict(
     case: Case, findings: Sequence[Finding], *, is_quota_judged: bool
 ) -> VerdictComparison:
-    """Compare ganger's view with the cluster's: on placement for unscheduled Pods, else on the headline."""
+    """Return whether ganger agrees with the cluster: on placement if Pods wait, else on the main cause."""
     unit = case.unit
     if unit is None or unit.scheduling_state is SchedulingState.DONE:
         headline = next((each for each in findings if each.is_blocking), None)

@@ -36,7 +36,7 @@ _Job = TypeVar("_Job", Holder, Overtaker)
 class SchedulingStatus:
     """The scheduling status of the object. In an observed cluster, it is that of the cluster's scheduler.
 
-    `notes` are the parts of one sentence. The queue is not `known` where another scheduler owns it.
+    `notes` are the parts of one sentence. `is_queue_known` is False if another scheduler owns the queue.
     """
 
     at: LogMoment
@@ -72,7 +72,7 @@ class SchedulingStatus:
 
 @dataclass(frozen=True)
 class VerdictComparison:
-    """ganger's own result where others decide (`finds`), whether it `agrees`, and what is `not_judged`."""
+    """ganger's own verdict, whether it matches the real cluster's, and what ganger could not evaluate."""
 
     finds: Phrase = ()
     agrees: bool | None = None
@@ -84,7 +84,7 @@ class VerdictComparison:
 class Conclusions:
     """The result of diagnosing an object, before it is worded for a reader.
 
-    `findings` begin with the headline. `not_tried` is what the search for `remedies` left at its limit.
+    `findings` begin with the headline. `not_tried` names the remedies skipped when the search hit its limit.
     `before` is the last wait of a deleted object.
     """
 
@@ -143,7 +143,7 @@ def build_explanation(
         would_help_not_tried=concluded.not_tried or UNSET,
         would_help_failures=concluded.failures or UNSET,
         plugin_error=concluded.plugin_error or analysis.plugin_error or UNSET,
-        admission=_shown_admission(concluded.admission, audience),
+        admission=_render_kueue_admission(concluded.admission, audience),
         before=None if concluded.before is None else build_explanation(concluded.before, audience),
         # Its status
         verdict=status.verdict,
@@ -193,7 +193,7 @@ def build_explanation(
     return _redact_explanation(explanation, audience)
 
 
-def _shown_admission(admission: Admission | None, audience: Audience) -> ShownAdmission | None:
+def _render_kueue_admission(admission: Admission | None, audience: Audience) -> ShownAdmission | None:
     if admission is None:
         return None
     return ShownAdmission(
@@ -205,7 +205,7 @@ def _shown_admission(admission: Admission | None, audience: Audience) -> ShownAd
 
 
 def _redact_explanation(explanation: Explanation, audience: Audience) -> Explanation:
-    """Replace each subject that `audience` may not see, such as by `Pod/(hidden)/(hidden)`."""
+    """Return the explanation with names that the reader may not see masked, as `Pod/(hidden)/(hidden)`."""
     line, evicted = explanation.line, explanation.evicted
     if line is not None:
         ahead = (replace(each, entity=audience.mask_subject(each.entity)) for each in line.ahead)

@@ -55,7 +55,7 @@ def describe_attempt_log_position(attempt: Attempt) -> str:
 
 
 def no_fit_line(shape: Shape, single_pod: str) -> str:
-    """Return the line that the Pods of `shape` fit on no node. A lone Pod is called `single_pod`."""
+    """Return text like `3 Pods do not fit on any node`; `single_pod` is the wording for one Pod."""
     pods = f"{single_pod} does" if len(shape.pods) == 1 else f"{len(shape.pods)} Pods do"
     return f"{pods} not fit on any node{shape.where and f' in {shape.where}'}"
 

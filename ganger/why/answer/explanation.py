@@ -91,7 +91,7 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
 
     @property
     def is_not_enough(self) -> bool:
-        """Return True if a cause `remains` after the change, even when running jobs end."""
+        """Return True if the job would still be blocked after this change, even when running jobs end."""
         return bool(self.remains) and not self.then_waits
 
 
@@ -261,7 +261,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
 
     @property
     def waits_for_victims(self) -> bool:
-        """Return True if the object waits on a preemption with victims (ReadWriteOncePod ones have none)."""
+        """Return True if the object waits for preempted Pods to end; False if there are no victims."""
         has_none = self.preemption is not None and not self.preemption.victims
         return self.verdict is VerdictKind.WAITING_ON_PREEMPTION and not has_none
 

@@ -26,9 +26,9 @@ _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 
 
 class Headline(NamedTuple):
-    """`Job ml/train` `has not started`: `its 4 Pods do not fit`. `clauses` say why.
+    """The parts of an answer's first line, such as `Job ml/train has not started: its 4 Pods do not fit`.
 
-    `summary` is that of the main finding, and empty if there is none. `status` is None where nothing starts.
+    `summary` and `clauses` come from the main finding, if any. `status` is None if no start is in question.
     """
 
     name: str
@@ -61,7 +61,7 @@ def headline_of(answer: Brief) -> Headline:
 
 
 def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
-    """Return the clauses of `main`. In a tree, they begin with the group that has decided."""
+    """Return the main finding's clauses; in a group tree, one is prefixed with the group that failed."""
     if not (isinstance(answer, Explanation) and main.clauses):
         return main.clauses
     if answer.waits_for_victims and answer.note not in main.clauses:  # it says until when they may stay
@@ -155,7 +155,7 @@ def remedies_of(answer: Explanation) -> list[HelpfulChange]:
 
 
 def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
-    """Return `changes` without duplicates. A change that is not enough loses its commands."""
+    """Return the remedies without duplicates, and without commands for those that do not suffice."""
     first: dict[str, HelpfulChange] = {}
     for each in changes:
         first.setdefault(each.change, replace(each, commands=()) if each.is_not_enough else each)
@@ -175,7 +175,7 @@ def describe_remedy_test_result(change: HelpfulChange) -> str:
 
 
 def rival_jobs_caveat(changes: Iterable[HelpfulChange]) -> str:
-    """Return the one note on the rivals of `changes`, which explains `tested alone`; empty without rivals."""
+    """Return the warning that other waiting jobs may take the room that a remedy frees; empty if none."""
     first = next((each for each in changes if each.caveat), None)
     return "" if first is None else f"{'tested alone: ' if first.proved else ''}{first.caveat}"
 
@@ -193,12 +193,12 @@ def no_remedy_message(answer: Explanation) -> str:
 
 
 def untried_remedies_text(answer: Explanation) -> str:
-    """The changes that the search had left at its limit; empty if it tried all."""
+    """Return `not tried: …` for the remedies skipped at the search limit; empty if all were tried."""
     return f"not tried: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
 
 
 def agreement_text_by_quote(answer: Explanation) -> dict[ShownQuote, str]:
-    """Return the messages of other components, each once, with ganger's opinion, which may be empty."""
+    """Map each distinct message quoted from the cluster to text like `ganger agrees`, or to ""."""
     quoted = [(each.said, each.agrees, each.status) for each in findings_to_show(answer) if each.said]
     if (own := answer.scheduler) is not None and not answer.placed:
         message = shorten_message(own.message, LONGEST_TEXT)
@@ -212,12 +212,12 @@ def agreement_text_by_quote(answer: Explanation) -> dict[ShownQuote, str]:
     return first
 
 
-def unquoted_warnings(
+def warnings_not_yet_shown(
     answer: Explanation, quotes: Iterable[ShownQuote], message: str = ""
 ) -> list[tuple[str, ShownWarning]]:
-    """Return the newest warning of each reason that `quotes` and `message` lack, with `Pod a and 2 more`.
+    """Return the newest warning per reason whose text is not shown yet, labelled like `Pod a and 2 more`.
 
-    An eviction that a finding quotes is left out, too.
+    Text counts as shown if it is in `quotes`, in `message`, or in an eviction that a finding quotes.
     """
     said = (each.said for each in findings_to_show(answer) if each.said)
     quotes = (*quotes, *(each for each in said if is_eviction_event(each.reason, each.message)))
@@ -241,7 +241,7 @@ def unquoted_warnings(
 
 
 def _normalize_message(message: str) -> str:
-    """Strip extra spaces and full stops, in which repeats of a message differ."""
+    """Strip extra spaces and full stops, so that repeats of a message compare equal."""
     return " ".join(word for each in message.split() if (word := each.rstrip(".")))
 
 

@@ -39,7 +39,7 @@ from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
-    job_of_asked_object,
+    job_of_queried_object,
     scarcest_resource,
 )
 from ganger.why.counterfactuals.protected_pods import is_system_pod
@@ -63,7 +63,7 @@ def with_outlook_in_headline(
 
 
 def _is_headline_uncertain(findings: Sequence[Finding]) -> bool:
-    """Return True if the headline is disputed, or if at its stage something is unknown or under way."""
+    """Return True if the cluster contradicts the main finding, or its stage has unknowns or open waits."""
     beside = (each for each in findings if each.stage is findings[0].stage and not each.is_about_unread)
     return findings[0].agrees is False or any(
         each.status is Effect.UNKNOWN or (each.status is Effect.WAITS and not each.is_used_by_others)
@@ -159,7 +159,7 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
         main = main.with_clauses_after_first([(count, *join_first_few((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
-    wait = _with_position_or_free_by_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), competitors)
+    wait = _with_wait_estimate(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), competitors)
     remedies = [_with_deadline_warning(case, wait), *others]
     if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
         remedies = [stop, *(each for each in remedies if each.kind != USE_GPU_POLICY)]
@@ -183,8 +183,8 @@ def _describe_queue_position(competitors: CompetingJobs | None, overtakers: str)
     )
 
 
-def _with_position_or_free_by_time(case: Case, wait: Remedy, competitors: CompetingJobs | None) -> Remedy:
-    """Add the queue position to `wait`; if no job is ahead, the time by which time limits free room."""
+def _with_wait_estimate(case: Case, wait: Remedy, competitors: CompetingJobs | None) -> Remedy:
+    """Return the wait remedy with the job's queue position or, if first, the latest time room is free."""
     if competitors is not None and competitors.ahead:
         words = wait.phrase or ("wait for the jobs ahead",)
         return replace(wait, phrase=(*words, f"; it is {ordinal(len(competitors.ahead) + 1)} in line"))
@@ -244,7 +244,7 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
 
 
 def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
-    """Return what would stop later jobs from starting first. Only a log shows that this goes on."""
+    """Return a remedy that stops later jobs from starting first; None if none applies or for a snapshot."""
     state, queued = case.state, queued_workload(case)
     if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
         return None
@@ -271,7 +271,7 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
 
 
 def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]:
-    """Yield the clause on the jobs that use what this job lacks on its nodes, the largest first."""
+    """Yield a clause naming the jobs that use the resource that this job lacks, the largest first."""
     resource, nodes = _lacking_resource_and_nodes(case, main)
     job_pods, used = {pod.key for pod in case.job.pods}, dict[Ref, list[Pod]]()
     for pod in case.state.pods.values() if resource else ():
@@ -283,7 +283,7 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
             and not (only_lasting and pod_will_end(case, pod))
         ):
             used.setdefault(running_job_of(case, pod), []).append(pod)
-    used.pop(job_of_asked_object(case), None)
+    used.pop(job_of_queried_object(case), None)
     amounts = Counter(
         {job: sum(pod.spec.shape.requested(resource) for pod in pods) for job, pods in used.items()}
     )
@@ -302,7 +302,7 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
 
 
 def _lacking_resource_and_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:
-    """Return the resource that the job lacks, and the nodes that count. The users of a quota are known."""
+    """Return the resource that the job lacks and the nodes it may use; both empty for a quota shortage."""
     if main.code == Code.QUEUE_TOPOLOGY and (queued := queued_workload(case)) is not None:
         chosen = (each.flavor for each in queued.admission.grades if each.chosen)
         nodes = {node.name for flavor in chosen for node in queued.queues.nodes_of_flavor(flavor)}

@@ -48,7 +48,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
 
 
 def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
-    """Return text like `stops 2 Pods, and loses 3h of work on 12 GPUs`. Of hidden jobs only Pods count."""
+    """Return text like `stops 2 Pods, and loses 3h of work on 12 GPUs`; only Pods if a job is hidden."""
     words = []
     if loses := remedy.loses:
         pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)

@@ -30,7 +30,7 @@ GANG_QUEUE_CODES = (Code.QUEUE_UNUSABLE, Code.QUEUE_OVER_LIMIT)
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:
-    """Return the scheduling status. In a cluster that ganger runs, it is that of the logged attempt."""
+    """Return the scheduling status: from the logged attempt, or from another scheduler's reports."""
     unit, status = case.unit, SchedulingStatus.from_analysis(analysis)
     if elsewhere := first_finding_with_code(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
@@ -61,7 +61,7 @@ def first_finding_with_code(findings: Sequence[Finding], *codes: str) -> Finding
 def _with_non_scheduling_cause_note(
     case: Case, status: SchedulingStatus, analysis: Analysis, findings: Sequence[Finding]
 ) -> SchedulingStatus:
-    """Add a note on a cause before or after scheduling, for a job of which no Pod waits for a node."""
+    """Return `status` with a note on the main cause, if that is outside scheduling and binding."""
     headline = next((each for each in findings if each.is_blocking), None)
     if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
         return status
@@ -102,7 +102,7 @@ def _status_for_other_scheduler(
         case SchedulingState.GATED:
             return replace(status, summary=(reported.message,)) if reported.message else status
         case _:
-            return _fits_or_unknown_status(unit, status, findings)
+            return _status_if_not_refused(unit, status, findings)
 
 
 def _not_admitted_status(
@@ -166,10 +166,10 @@ def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> Schedulin
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)
 
 
-def _fits_or_unknown_status(
+def _status_if_not_refused(
     unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
 ) -> SchedulingStatus:
-    """Return the status of Pods that ganger would start, or of which it cannot tell."""
+    """Return the status of another scheduler's Pods if ganger finds room for them, or cannot tell."""
     reported, opinion = unit.reported, unit.dry_run.opinion
     status = replace(status, summary=(reported.message,), cause=None, is_queue_known=False)
     if status.verdict is not VerdictKind.PARTLY_SCHEDULED:
@@ -184,7 +184,7 @@ def _fits_or_unknown_status(
             return replace(
                 status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited_claim_text or "",),)
             )
-    elif unit.scheduling_state is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
+    elif unit.scheduling_state is SchedulingState.FITS and (reasons := reported.unmodelled_refusal_reasons):
         kind, pods = classify_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
         guess = (f"probably {describe_unmodelled_factor(kind.value)}: {', '.join(reasons)}",)
         cause = RootCause(kind=kind, path=(unit.record.subject,), clauses=(guess,), pods=pods)
@@ -193,7 +193,7 @@ def _fits_or_unknown_status(
 
 
 def _with_past_preemption_note(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
-    """Add a note on a past preemption. A gang below its minimum since then is partly scheduled."""
+    """Return `status` with a note on a past preemption; PARTLY_SCHEDULED if it broke the gang."""
     cluster, state, record, quorum = unit.cluster, unit.state, unit.record, status.quorum
     verdict, lost = status.verdict, None
     if isinstance(record, Pod):

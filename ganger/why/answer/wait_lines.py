@@ -43,7 +43,7 @@ def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = T
 
 
 def resource_user_lines(explanation: Explanation, *, exact: bool) -> list[str]:
-    """Return a line for each of the largest users of what the object lacks, and a count of the rest."""
+    """Return a line for each of the jobs that use most of the lacking resource; the rest are counted."""
     lines = [
         _describe_resource_user(explanation, each, exact=exact)
         for each in explanation.holders[:_MAX_USERS_SHOWN]
@@ -66,7 +66,7 @@ def describe_overtakers(explanation: Explanation, *, exact: bool) -> str:
 
 
 def describe_retry_triggers(events: tuple[str, ...]) -> str:
-    """Describe in words the event types `events`, after which the object is tried again."""
+    """Describe in words which cluster changes cause the next scheduling attempt."""
     if len(events) == 1 and events[0].endswith("GroupAdded"):
         return f"its {events[0].removesuffix('Added')} is created"
     if events[:2] == ("PodAdded", "PodGroupUpdated"):

@@ -9,7 +9,7 @@ from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class Shortfall(NamedTuple):
-    """A gang below its minimum, and how many members count: Pods, or a CompositePodGroup's whole groups."""
+    """A gang below its minimum. `counted` is its number of Pods, or of complete child groups."""
 
     group: Group
     counted: int
@@ -18,7 +18,7 @@ class Shortfall(NamedTuple):
 
 
 def gang_shortfall(case: Case) -> Shortfall | None:
-    """Return a running gang's lack of members; None if it has its minimum or its job wants no more Pods.
+    """Return the Shortfall of a running gang; None if it has its minimum or expects no more Pods.
 
     Members that have succeeded count. Members that are stuck in Terminating do not.
     """

@@ -35,10 +35,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Case:
-    """The input of all checks: the job `ref` in `state`, at `now` in microseconds, with cached results.
+    """The input of all checks: one job in one cluster state at one time (`now`, in microseconds).
 
-    On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
-    manifests since. What others reported is then about the cluster without the change, which `original` has.
+    It caches results. In a simulation, `forked_at` is the log position at which the copy began, `made` has
+    the manifests created since, and `original` is the unchanged Case, which cluster messages refer to.
     """
 
     cluster: Cluster
@@ -65,7 +65,7 @@ class Case:
 
     @cached_property
     def record(self) -> Pod | Group | None:
-        """The Pod or group that the answer is about: `ref`, else the first of the job that waits."""
+        """The Pod or group to explain: the one asked about, else the job's first, waiting ones preferred."""
         state, job = self.state, self.job
         if self.ref.kind in SCHEDULED_KINDS:
             return state.pods[self.ref.key] if self.ref.kind == POD.name else state.group_of(self.ref.subject)
@@ -76,7 +76,7 @@ class Case:
 
     @cached_property
     def unit(self) -> SchedulingUnit | None:
-        """Return the scheduling unit of `record`; None if there is no record."""
+        """Return what the scheduler tries as a whole for this job; None if it has no Pod or group."""
         if self.record is None:
             return None
         return SchedulingUnit(
@@ -85,24 +85,24 @@ class Case:
 
     @property
     def refusal(self) -> SchedulerRefusal | None:
-        """Return why another scheduler or a queue refuses `record`; None if none reports that."""
+        """Return the refusal that another scheduler or a queue reports for the job, or None."""
         return None if self.unit is None else self.unit.reported.refusal
 
     @property
     def placement(self) -> Analysis | None:
-        """The placement analysis of `record`, with its cause and tables; None if it does not wait."""
+        """The analysis of why the job's Pods have no nodes; None if none waits in the scheduling queue."""
         return None if self.unit is None or self.unit.entity is None else self.unit.analysis
 
     @property
     def waits_for_other_schedulers(self) -> bool:
-        """Whether ganger schedules the cluster, but only others have Pods of this job to place."""
+        """Whether ganger is a scheduler here, but all the job's unbound Pods name other schedulers."""
         if not self.state.schedules:
             return False
         waiting = {pod.spec.scheduler for pod in self.job.pods if pod.bound_to is None and not pod.terminal}
         return bool(waiting) and waiting.isdisjoint(self.state.schedules)
 
     def with_foreign_pods_queued(self) -> "Case":
-        """Return a Case that also queues the Pods of other schedulers, if the job waits only for those."""
+        """Return a Case in which ganger also evaluates other schedulers' Pods, if only such Pods wait."""
         return (
             replace(self, state=fork_as_observed_only(self.state))
             if self.waits_for_other_schedulers
@@ -135,7 +135,7 @@ class Case:
         return Trial(self.cluster, self.state, self.now, self.made)
 
     def in_trial_state(self, trial: Trial) -> "Case":
-        """Return the Case of the same job in the changed cluster copy `trial`, which began at `state`."""
+        """Return the same job's Case in `trial`, a changed copy of this cluster state."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
         return Case(
             self.cluster,
@@ -149,9 +149,9 @@ class Case:
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> "Case | None":
-        """Return the Case of the same job on a copy with `edits`, whose deletions take effect at once.
+        """Return the same job's Case on a cluster copy with `edits` applied; deletions are immediate.
 
-        None if one is refused, or if the Pod or group that was asked about goes, too.
+        None if an edit is rejected, or deletes the Pod or group that was asked about.
         """
         trial = self.trial()
         try:
@@ -165,7 +165,7 @@ class Case:
         return self.in_trial_state(trial)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
-        """Return the manifests at the log `positions`, also those that were made on a copy."""
+        """Return manifests by log position, including those created in a simulation."""
         made = self.made or {}
         logged = self.cluster.manifests_at({each for each in positions if each not in made})
         return {**logged, **{each: made[each] for each in positions if each in made}}

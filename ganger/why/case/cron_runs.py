@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def is_cron_job(case: Case) -> bool:
-    """Whether the question is about a CronJob that was understood, and not about the gang of its Job."""
+    """Return True if the object asked about is a readable CronJob itself, not a part of its Job."""
     top = case.job.parts[0] if case.job.parts else None
     return (
         top is not None and top.declared is CronJobReader.declared and bool(top.facts) and top.ref == case.ref
@@ -19,7 +19,10 @@ def is_cron_job(case: Case) -> bool:
 
 
 def cron_runs_or_error(case: Case) -> "CronRuns | str":
-    """Return the CronJob's runs, or why its schedule is not understood. Unrecorded runs are not missed."""
+    """Return the CronJob's missed and next runs, or an error text if its schedule is invalid.
+
+    A run that was due while nothing was recorded does not count as missed.
+    """
     from ganger.why.case.cron_schedules import compute_cron_runs
 
     manifest = case.job.parts[0].manifest or {}

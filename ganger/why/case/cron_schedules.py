@@ -59,9 +59,10 @@ def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
 
 
 def _clock_tolerance_us(spec: ManifestSection, last: int) -> int:
-    """Return the possible error of the computed times, if the `last` run was not at such a time.
+    """Return how far the computed run times may be off; 0 if the last run matches the schedule.
 
-    Then the schedule was changed, or it has no time zone and the controller's clock is not in UTC.
+    A mismatch means that the schedule was changed, or that it has no time zone and the controller's clock is
+    not in UTC.
     """
     first = next_run_time(spec, last - SECOND)
     if first is None or first == last or "@every" in spec.text("schedule"):
@@ -70,7 +71,7 @@ def _clock_tolerance_us(spec: ManifestSection, last: int) -> int:
 
 
 def next_run_time(spec: ManifestSection, after: int) -> int | None:
-    """The first time of the schedule after `after`; None if there is none. Raises as `compute_cron_runs`."""
+    """Return the schedule's first run after the given time, or None. Raises ValueError if invalid."""
     schedule, zone = _parse_schedule_and_zone(spec)
     try:
         parsed = parse_cron_schedule(schedule)

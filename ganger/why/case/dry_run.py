@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import (
     UNREAD_GROUP,
     UNREAD_NODES,
-    find_topology_key_on_no_node,
+    find_unmatched_topology_key,
     unmodelled_gang_fields,
 )
 from ganger.advising.scheduler_verdicts import (
@@ -29,14 +29,14 @@ from ganger.why.trial.dry_run_scheduler import DryRunDecision, DryRunScheduler, 
 
 
 class UnknownReason(NamedTuple):
-    """The reason why ganger cannot tell, and the `names` for `notJudged`."""
+    """A sentence on why ganger cannot tell, with the names of what it could not evaluate."""
 
     text: str
     names: tuple[str, ...]
 
 
 class DryRunCycle:
-    """A scheduling cycle for `unit` that binds nothing. Its analysis has the details of `level`."""
+    """A simulated scheduling cycle for pending Pods, which binds nothing. `level` is the detail level."""
 
     def __init__(
         self, unit: PendingPods, reported: SchedulerReports, level: int, shared: SharedStateCopy | None
@@ -66,7 +66,7 @@ class DryRunCycle:
 
     @cached_property
     def opinion(self) -> DryRunDecision | None:
-        """Return ganger's fresh decision, as if the unit were admitted; None if it cannot be tried."""
+        """Return ganger's own decision on the Pods, ignoring queue admission; None if they are gated."""
         return self._scheduler.decision_on(self.state)
 
     @cached_property
@@ -80,12 +80,12 @@ class DryRunCycle:
 
     @property
     def refuses_at_refusal_time(self) -> bool | None:
-        """Return whether ganger refuses the unit as of the scheduler's refusal; None if there is none."""
+        """Return whether ganger also finds no fit when the scheduler refused; None without a refusal."""
         return self._dry_run_at_refusal_time[0]
 
     @cached_property
     def agrees_with_scheduler(self) -> bool | None:
-        """Return whether ganger refuses the unit as of the scheduler's refusal, and for the same cause."""
+        """Return whether ganger confirms the scheduler's refusal and its cause; None if unknown."""
         refused, opinion = self._dry_run_at_refusal_time
         if not refused or opinion is None or not opinion.refuses:
             return refused
@@ -99,7 +99,7 @@ class DryRunCycle:
 
     @cached_property
     def unread_input_reason(self) -> UnknownReason | None:
-        """Return which unread objects make ganger's refusal or failure to try meaningless; else None."""
+        """Return why the dry run is inconclusive if a group, nodes or topology were not read; else None."""
         cluster, state, entity = self.cluster, self.state, self.unit.entity
         if state.observed is None:
             return None
@@ -121,7 +121,7 @@ class DryRunCycle:
             return UnknownReason(nodes.text, (UNREAD_NODES,))
         if self.opinion.judged or self.reported.gang_system is None:
             return None
-        if level := find_topology_key_on_no_node(state, self.reported.gang_system, self.group):
+        if level := find_unmatched_topology_key(state, self.reported.gang_system, self.group):
             kind = self.reported.gang_system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
             return UnknownReason(text, (kind,))
@@ -129,7 +129,7 @@ class DryRunCycle:
 
     @property
     def has_unmodelled_fields(self) -> bool:
-        """Return True if the unit's scheduler follows fields that the search for remedies ignores."""
+        """Return True if the gang sets fields that its scheduler obeys but ganger does not model."""
         if not self.state.is_observe_only:
             return False
         return bool(
@@ -140,7 +140,7 @@ class DryRunCycle:
 
     @property
     def unmodelled_fields_reason(self) -> UnknownReason | None:
-        """Return the unmodelled fields that may refuse the unit although `opinion` has found room."""
+        """Return why the Pods may be refused although they fit: fields ganger does not model; or None."""
         if not self.state.is_observe_only:
             return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all_tried_pods

@@ -38,7 +38,7 @@ def representative_case(case: Case) -> Case:
 
 
 def pods_in_attempt_order(case: Case) -> list[Pod]:
-    """The waiting Pods in the order of an attempt. Those of equal jobs match by their place in it."""
+    """Return the waiting Pods in the order in which the scheduler tries them."""
     if (unit := case.unit) is None or unit.entity is None:
         return []
     return pods_to_try(case.state, unit.entity) if unit.pods[1:] else list(unit.pods)
@@ -48,13 +48,13 @@ def may_have_equal_jobs(case: Case) -> bool:
     if case.shared is None or case.unit is None:
         return False
     return (
-        _all_pods_wait(case, case.unit, case.shared.log)
+        _is_simple_pending_job(case, case.unit, case.shared.log)
         if case.job.pods
         else _waits_in_kueue(case, case.unit)
     )
 
 
-def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) -> bool:
+def _is_simple_pending_job(case: Case, unit: SchedulingUnit, manifests: HasManifests) -> bool:
     """Return True if all the job's Pods exist and wait together, with no Events, claims or Workload."""
     job, state = case.job, case.state
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
@@ -110,7 +110,7 @@ def _first_equal_refused_case(case: Case, unit: SchedulingUnit) -> Case:
     likeness = _job_equality_key(case), pods, unit.group and _group_equality_key(unit.group), is_awake
     if not unit.is_scheduled_by_ganger:
         first = _get_or_cache_case_by_key(case, (likeness, _reported_refusal_key(case, unit)))
-    elif (own := _queue_treatment_key(case, entity)) is None:
+    elif (own := _scheduler_state_key(case, entity)) is None:
         return case
     else:
         first = _first_case_with_equal_attempt(case, unit, (likeness, own))
@@ -155,7 +155,7 @@ def _templates_equality_key(case: Case) -> Hashable:
 
 
 def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:
-    """Return a key of a Pod, without images (they only change scores), and labels unless rules use them."""
+    """Return a key for comparing Pods. It omits images, and labels unless placement rules use them."""
     spec = pod.spec
     peer = spec.peer if has_terms or spec.peer.terms or spec.shape.spread else None
     asked = replace(spec.shape, images=()), peer, spec.priority, spec.preemption_policy, spec.scheduler
@@ -178,8 +178,11 @@ def _reported_refusal_key(case: Case, unit: SchedulingUnit) -> Hashable:
     return refusal and (reported.message, frozenset(reported.messages), refusal.at < shared.newest_node_us)
 
 
-def _queue_treatment_key(case: Case, entity: Entity) -> Hashable:
-    """Return a key of how ganger's scheduler treats `entity`; None without a refusal, or with a history."""
+def _scheduler_state_key(case: Case, entity: Entity) -> Hashable:
+    """Return a key of namespace, priority and others' reservations; None if the job is not comparable.
+
+    It is not if it was never refused, is partly bound, or has state such as a hold or a preemption.
+    """
     state, name = case.state, entity.name
     if entity.verdict is not LastOutcome.REJECTED or entity.is_short or node_refusals_of_job(state, entity):
         return None
@@ -194,7 +197,7 @@ def _queue_treatment_key(case: Case, entity: Entity) -> Hashable:
 
 
 def _first_case_with_equal_attempt(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
-    """Return the first equal Case. The last attempts must match too, unless a new attempt replaces them."""
+    """Return the first equal job's Case. Logged attempts must match too, unless it was tried afresh."""
     shared, entity = case.shared, unit.entity
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case

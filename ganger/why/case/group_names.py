@@ -7,7 +7,7 @@ from ganger.why.case.case import Case
 
 
 def third_party_group_ref(case: Case, group: Group) -> Ref | None:
-    """Return the object of Volcano, KAI or the like that `group` is, or is a subgroup of; else None."""
+    """Return the Volcano, KAI or similar object that the group or its root comes from; else None."""
     root = case.state.forest.ancestor_chain(group.kind, group.key).root or group
     system = gang_system_adapter(case.trial(), root)
     if system is None or not system.kinds:
@@ -26,7 +26,7 @@ def subgroup_name(case: Case, group: Group) -> str:
 
 
 def minimum_field_phrase(case: Case, group: Group) -> Phrase:
-    """Name the third-party field with the minimum, as `minMember of PodGroup train`; empty if none."""
+    """Return text like `minMember of PodGroup train` for a third-party gang; else empty."""
     whole, part = third_party_group_ref(case, group), subgroup_name(case, group)
     if whole is None or whole.kind != POD_GROUP:
         return ()
@@ -34,7 +34,7 @@ def minimum_field_phrase(case: Case, group: Group) -> Phrase:
     return (f"{field} of {part} of " if part else f"{field} of ", whole)
 
 
-def group_titles_in_cluster(case: Case) -> dict[str, str]:
+def group_display_names(case: Case) -> dict[str, str]:
     """Return display names by subject, for the job's groups that the cluster calls differently."""
     titles = {}
     for group in case.job.groups:

@@ -33,7 +33,7 @@ _BUILT_IN_API_GROUPS: Final = ("apps", "batch")
 def template_edits(
     job: JobPart, paths: Sequence[FieldPath], change: Callable[[Manifest], object]
 ) -> tuple[Edit, ...]:
-    """Return the edit that applies `change` to each template at `paths`; none if one is composed."""
+    """Return the edit that changes the job's Pod templates at `paths`; empty if a path is unknown."""
 
     def rewrite(manifest: Manifest) -> None:
         for path in dict.fromkeys(paths):
@@ -45,7 +45,7 @@ def template_edits(
 
 
 def delete_jobs_remedy(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy:
-    """Return a remedy that deletes `jobs` after `edits`. It has commands only if all were read."""
+    """Return a remedy that deletes jobs. It has kubectl commands only if every job's object was read."""
     edits, commands = list(edits), []
     for job in jobs:
         top = job.parts[0] if job.parts else None
@@ -67,8 +67,8 @@ def delete_jobs_remedy(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy
 
 
 def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
-    """Return a remedy that shrinks the job's largest role; None without a size field, or if none is left."""
-    if (top := _asked_top_level_object(case)) is None:
+    """Return a remedy that removes `by` Pods from the job's largest role; None if that is impossible."""
+    if (top := _top_object_if_asked_about(case)) is None:
         return None
     roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
     role = max(roles, key=lambda each: each.number, default=None)
@@ -76,7 +76,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
         return None
     total = sum(each.number for each in roles)
     labelled = [each for each in roles if _role_label_minimum(each) > total - by]
-    if _size_independent_minimum(case, top) > total - by:
+    if _minimum_despite_shrinking(case, top) > total - by:
         return None
     if any(_role_label_minimum(each) > total or not each.path for each in labelled):
         return None  # other jobs are in its gang, or the label is not its user's
@@ -126,7 +126,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
 
 
 def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
-    """Redirect `remedy`, which lowers another system's gang minimum, to where its user has set that.
+    """Rewrite a remedy that lowers a third-party gang's minimum to name the field that the user set.
 
     Return None if an operator derives the minimum, or if the group is Kubernetes' own.
     """
@@ -149,7 +149,7 @@ def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
 def describe_minimum_source(case: Case, group: Group) -> Phrase:
     """Describe where the user has set the minimum of another system's `group`; empty if unknown."""
-    top = _asked_top_level_object(case) or next(iter(case.job.parts), None)
+    top = _top_object_if_asked_about(case) or next(iter(case.job.parts), None)
     if top is not None and _minimum_from_label(case, group, top):
         return ("the label min-available of ", top.ref)
     if can_lower_group_minimum(case, group.subject):
@@ -162,11 +162,11 @@ def describe_minimum_source(case: Case, group: Group) -> Phrase:
 
 
 def _lower_minimum_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
-    """Redirect `remedy`, which lowers a gang's minimum, to the job's template label; None if it has none.
+    """Rewrite a lower-the-minimum remedy to edit the job's `min-available` label; None without one.
 
-    A job that is as large as its label gets smaller with it, so that no Pod is left waiting.
+    If the minimum equals the job's size, the job is shrunk too, so that no Pod is left waiting.
     """
-    group, top = case.state.group_of(remedy.subjects[0]), _asked_top_level_object(case)
+    group, top = case.state.group_of(remedy.subjects[0]), _top_object_if_asked_about(case)
     if (
         group is None
         or top is None
@@ -189,13 +189,13 @@ def _lower_minimum_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
 
 def _minimum_from_label(case: Case, group: Group, top: JobPart) -> int:
-    """The minimum in the templates of `top`, if that of `group` comes from there; else 0."""
+    """Return the job's `min-available` template label if the group's minimum comes from it; else 0."""
     label = max(map(_role_label_minimum, top.facts.roles if top.facts else ()), default=0)
     return label if group.min_count <= label and is_declared_by_labels(case.trial(), group) else 0
 
 
 def _role_label_minimum(role: PodRole) -> int:
-    """The minimum in the labels of the template of `role`; 0 if they have none."""
+    """Return the `min-available` label of the role's Pod template; 0 if it has none."""
     labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
     return parse_gang_minimum(str(labels.get(GANG_MINIMUM))) or 0
 
@@ -209,7 +209,7 @@ def _can_edit_template_labels(top: JobPart) -> bool:
     )
 
 
-def _size_independent_minimum(case: Case, top: JobPart) -> int:
+def _minimum_despite_shrinking(case: Case, top: JobPart) -> int:
     has_operator = top.declared is not None and top.declared.kind.group not in _BUILT_IN_API_GROUPS
     minimums = (
         group.min_count
@@ -239,11 +239,11 @@ def _has_owner(case: Case, group: Group) -> bool:
 
 
 def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
-    """Redirect `remedy`, which lowers a gang's minimum, to the job's field that its controller copies.
+    """Rewrite a remedy that lowers a gang's minimum to edit the job field from which it is copied.
 
     None if the job has no such field.
     """
-    top = _asked_top_level_object(case) or next(
+    top = _top_object_if_asked_about(case) or next(
         iter(dataclasses.replace(case, ref=Ref.parse(remedy.subjects[0])).job.parts), None
     )
     if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
@@ -263,8 +263,8 @@ def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 
 
 def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
-    """Describe the extra step by which a change of the template, or else of the size, reaches the Pods."""
-    top = _asked_top_level_object(case)
+    """Return text like `, and submit it again` if an edit of template or size needs it; else empty."""
+    top = _top_object_if_asked_about(case)
     if (reader := None if top is None else top.reader) is None:
         return ()
     if reader.in_the_way:
@@ -276,7 +276,7 @@ def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
     return (", and submit it again",) if (is_fixed if is_template else reader.keeps_its_size) else ()
 
 
-def _asked_top_level_object(case: Case) -> JobPart | None:
+def _top_object_if_asked_about(case: Case) -> JobPart | None:
     parts = case.job.parts
     return parts[0] if parts and parts[0].ref == case.ref else None
 

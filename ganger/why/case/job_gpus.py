@@ -22,12 +22,12 @@ PodCountAndGpus: TypeAlias = tuple[int, PodGpus]
 
 @once_per_state
 def gpu_counter_for(state: State) -> GpuCounts:
-    """Return the GpuCounts of `state`. They get a weak proxy, or the cache would retain `state` for ever."""
+    """Return the State's cached GPU counter, which refers to it weakly so that it can be freed."""
     return GpuCounts(cast(State, proxy(state)))
 
 
 def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
-    """Yield `(1, GPUs)` for each Pod. A manifest is read only if it may ask for a part of a GPU."""
+    """Yield `(1, GPUs)` for each Pod. Manifests are read only for Pods that may use GPU fractions."""
     counts, unsure = gpu_counter_for(case.state), []
     for pod in pods:
         found = counts.of_pod(pod)

@@ -35,7 +35,7 @@ from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.detail_levels import (
     add_repeated_details,
     with_eviction_details,
-    with_not_repeated_note,
+    with_replay_mismatch_note,
 )
 from ganger.why.explaining.explain import (
     explain,
@@ -45,7 +45,7 @@ from ganger.why.explaining.explain import (
 )
 from ganger.why.explaining.question import Binding, Evicted, build_object_ref
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_worth_repeating
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_attempt_worth_replaying
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
 
@@ -53,17 +53,21 @@ _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not co
 
 
 def with_replayed_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
-    """Return `analysis` with the details for `level` that come from running its logged attempt again."""
-    if analysis.attempt is not None and (level > 1 or (level == 1 and is_worth_repeating(analysis))):
+    """Return the analysis with details from a replay of its logged attempt, as the detail level needs."""
+    if analysis.attempt is not None and (level > 1 or (level == 1 and is_attempt_worth_replaying(analysis))):
         again = _prepare_repeated_attempt(cluster, analysis.attempt.position)
         same = _repeat_matches_log(cluster, again)
         analysis = (
-            add_repeated_details(analysis, again, level) if same else with_not_repeated_note(analysis, again)
+            add_repeated_details(analysis, again, level)
+            if same
+            else with_replay_mismatch_note(analysis, again)
         )
     if analysis.evicted is not None and level > 1:
         again = _prepare_repeated_attempt(cluster, analysis.evicted.attempt_position)
         same = _repeat_matches_log(cluster, again)
-        analysis = with_eviction_details(analysis, again) if same else with_not_repeated_note(analysis, again)
+        analysis = (
+            with_eviction_details(analysis, again) if same else with_replay_mismatch_note(analysis, again)
+        )
     return analysis
 
 
@@ -77,7 +81,7 @@ def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:
 
 
 def _positions_of_event_batch(cluster: Cluster, position: int) -> range:
-    """The positions of the batch that begins at `position`."""
+    """Return the log positions of the events that were committed together, starting at `position`."""
     rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
     return range(position, position + 1 + sum(1 for _ in rest))
 
@@ -88,7 +92,7 @@ def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttemp
 
 
 def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
-    """The attempt at `position` with its findings, which may be in an earlier event."""
+    """Read a scheduling attempt from the log. If it repeats an earlier one, use that one's findings."""
     attempt = require_attempt_payload(cluster.event(position))
     if attempt.same_as is None:
         return RecordedAttempt(position, attempt, position, attempt)
@@ -97,7 +101,7 @@ def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
 
 
 class PastCluster:
-    """A State, the time for which it is explained, and the log up to its position."""
+    """A cluster as it was at one log position, with look-ups in the log before that position."""
 
     def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self.cluster = cluster
@@ -107,9 +111,9 @@ class PastCluster:
     def analyze_object(
         self, kind: Kind, record: Record, *, next_step: str = "", findings: GroupAttempted | None = None
     ) -> Analysis:
-        """Return the scheduling analysis of an object of the State; `next_step` as for `explain`.
+        """Return the scheduling analysis of an existing object, using its logged attempt and eviction.
 
-        `findings` take the place of those of its last attempt.
+        `findings` replace those of its last attempt. `next_step` is passed to `explain`.
         """
         bound = self._binding_event(record) if isinstance(record, Pod) else None
         binding = None
@@ -134,7 +138,7 @@ class PastCluster:
         return analysis
 
     def unread_nodes_of(self, record: Record) -> frozenset[str]:
-        """Return the nodes of the Pods of `record` that were never read, as opposed to deleted."""
+        """Return the nodes that the object's Pods are bound to but that were never read (not deleted)."""
         state = self.state
         if state.observed is None or not isinstance(record, Pod | Group):
             return frozenset()
@@ -143,17 +147,17 @@ class PastCluster:
         return frozenset(node for node in missing if not was_ever_in_log(self.cluster, state, f"Node/{node}"))
 
     def analyze_absent_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
-        """Analyze an object that the State lacks; also return the cluster it last had. Raises NotFound."""
+        """Analyze a deleted or built-in object; also return its last cluster state. Raises NotFound."""
         system = visible_record_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
             return explain_system_priority_class(self.state, key, system.body, now=self.now), None
         return self._analyze_deleted_object(kind, key)
 
     def _find_eviction(self, record: Record) -> Evicted | None:
-        """Return the eviction of a Pod, or of a group as a whole, that is marked as disrupted.
+        """Return the logged eviction of a Pod or group that is marked as disrupted; else None.
 
-        For a PodGroup that runs on below its minimum, the eviction of the newest victim among its members.
-        A gang that was released has that eviction until it gets nodes again.
+        A PodGroup that runs below its minimum gets the latest eviction of a member. A gang whose nodes were
+        released gets that eviction until it is placed again.
         """
         if not isinstance(record, Pod | Group):
             return None
@@ -182,7 +186,7 @@ class PastCluster:
         return 0 < len(self.state.members_of(record.key).bound) < record.min_count
 
     def _eviction_event_subject(self, group: Group) -> str:
-        """Return the subject of a leaf group under which the eviction of the whole `group` is logged."""
+        """Return the leaf PodGroup under whose name the log has the eviction of a whole group tree."""
         leaves = self.state.leaf_group_keys(group.kind, group.key)
         evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
         return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
@@ -201,7 +205,7 @@ class PastCluster:
         return None if position is None else _read_recorded_attempt(self.cluster, position)
 
     def _binding_attempt_position(self, pod: Pod) -> int | None:
-        """The attempt that bound `pod`: the first event of the batch."""
+        """Return the log position of the scheduling attempt that bound the Pod, or None."""
         if pod.node is None or self.state.is_observe_only:
             return None
         bound = self._find_newest_event(NODE_ASSIGNMENT_TYPES, pod.subject, after=pod.arrival)
@@ -214,7 +218,7 @@ class PastCluster:
         return self._find_newest_event(BOUND_EVENT_TYPES, pod.subject, after=pod.arrival)
 
     def _last_attempt_position(self, group: Group) -> int | None:
-        """The last attempt of a group without waiting members: the one that bound its newest Pod."""
+        """Return the log position of the attempt that bound the group's newest Pod; None if it waits."""
         if self.state.entity_of_group(group.kind, group.key) is not None:
             return None
         leaves = set(self.state.leaf_group_keys(group.kind, group.key))
@@ -267,7 +271,7 @@ class PastCluster:
         return NotFound(text, name=name, group=kind.group, kind=kind.plural)
 
     def _not_found_hints(self, kind: Kind, key: str) -> Iterator[str]:
-        """Pods that refer to a missing PodGroup, and objects with the same name in other namespaces."""
+        """Yield hints for a NotFound error: Pods that wait for the group, and namesakes elsewhere."""
         if kind.name == POD_GROUP:
             waiting = [self.state.pods[pod] for pod in self.state.members_of(key).pending]
             if waiting:

@@ -8,14 +8,14 @@ from typing import Any
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.trial.dry_run_scheduler import own_or_pod_group, queue_entity_of
+from ganger.why.trial.dry_run_scheduler import group_of_record, queue_entity_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 
 @dataclass(frozen=True)
 class PendingPods:
-    """A Pod or group, `record`, with the Pods that wait with it. `is_fork`: `trial` is a changed copy."""
+    """A Pod or group (`record`) and the Pods that wait with it. `is_fork` is True in a simulation."""
 
     trial: Trial
     record: Pod | Group
@@ -40,7 +40,7 @@ class PendingPods:
 
     @cached_property
     def group(self) -> Group | None:
-        return own_or_pod_group(self.state, self.record)
+        return group_of_record(self.state, self.record)
 
     @property
     def scheduler(self) -> str:

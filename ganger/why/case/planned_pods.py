@@ -58,11 +58,11 @@ from ganger.why.trial.trial import Trial
 
 
 class PlannedJob(NamedTuple):
-    """A `trial` on which the Pods that a job wants wait as `entity`. Change only a fork of it.
+    """A cluster copy (`trial`) on which all Pods of a job exist and wait. Fork it before changing it.
 
-    `entity` is None if no Pod waits, or if there is a `reason` why its Pods cannot be planned. `roles` has
-    the Pods that exist only on the Trial, by key. `gang` is the key of the PodGroup which exists only there,
-    if any. `left_out` has a clause for each volume or field that these Pods lack: it cannot be judged.
+    `entity` is their queue entry; None if no Pod waits, or if `reason` says why they cannot be planned.
+    `roles` maps each simulated Pod's key to its role, and `gang` is the key of the simulated PodGroup, if
+    any. `left_out` has a clause for each volume or field that could not be simulated.
     """
 
     trial: Trial
@@ -80,21 +80,21 @@ class PlannedJob(NamedTuple):
 
 
 def plan_job_with_all_pods(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
-    """Return a cluster copy on which all Pods of the job exist. `placings` are by role, or ALL_ROLES."""
+    """Return a cluster copy with all Pods of the job. `placings` has what Kueue adds to each role."""
     return _JobPlanner(case, placings).plan() if placings else case.cached(_default_planned_job)
 
 
 def gpu_policy_job_subject(case: Case) -> str | None:
-    """Return the subject under which the policy `gpu` has a record of the job, even if it has no Pods."""
+    """Return the name under which the policy `gpu` tracks this job; None if it does not."""
     owners = {part.ref.subject for part in case.job.parts}
     owners.update(f"{part.declared.name}/{part.ref.key}" for part in case.job.parts if part.declared)
     return min((name for name, job in case.state.gpu.jobs.items() if job.owner in owners), default=None)
 
 
 class NewPods(NamedTuple):
-    """The `events` that create a job's Pods, or else the `reason` why the Pods are not known.
+    """The events that create a job's Pods; `reason` says why the Pods are not fully known, if so.
 
-    `group` is the PodGroup that they join since the job has it already, if they name no gang themselves.
+    `group` is the job's existing PodGroup, which the Pods join if they name no gang themselves.
     """
 
     events: list[Payload]
@@ -105,9 +105,9 @@ class NewPods(NamedTuple):
 def plan_new_pods(
     case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueueAdditions] | None
 ) -> NewPods:
-    """The Pods of `roles`, as the controller of the job would make them.
+    """Return the events that create the Pods of the given roles, as the job's controller would.
 
-    With `placings` a queue admits the job, and also releases the Pods that wait.
+    With `placings` (what a queue adds on admission), the job's waiting Pods are also ungated.
     """
     return _JobPlanner(case, placings or {}).create_pods(roles)
 
@@ -129,7 +129,7 @@ def kueue_node_selector(case: Case) -> set[tuple[str, str]]:
 
 
 def _default_planned_job(case: Case) -> PlannedJob:
-    """Plan the job without given placings. A job of Kueue is planned as Kueue would admit it."""
+    """Return a cluster copy with all Pods of the job, as Kueue would admit them if it manages the job."""
     if is_finished_or_remote(case):
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
@@ -159,7 +159,7 @@ class _JobPlanner:
         self._case = case
 
     def _plan_leaders_only(self) -> PlannedJob | None:
-        """Plan a gang whose followers come only after its leaders. Only the policy `gpu` starts one."""
+        """Plan a gang whose workers are created after its leaders start, under policy `gpu`; else None."""
         if len(self._leaves) != 1 or not self._leaves[0].followers or self._placings:
             return None
         trial = self._trial.fork()
@@ -198,9 +198,7 @@ class _JobPlanner:
         gang = self._add_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
-            self._trial.apply_events(
-                self._priority_and_minimum_events(self._leaves[0], number, min(priorities))
-            )
+            self._trial.apply_events(self._group_update_events(self._leaves[0], number, min(priorities)))
         if label and group is not None:
             self._trial.apply_events([self._set_topology_event(self._trial.state.groups[group], label)])
         self._trial.apply_events(self._ungate_pod_events(gang))
@@ -227,7 +225,7 @@ class _JobPlanner:
         return NewPods(payloads, next(iter(self._left_out), ""), group)
 
     def _pod_sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
-        """The Pods of each role as they are created, and why they cannot be planned."""
+        """Return each role's Pod spec as it would be created, and any reason why planning is impossible."""
         roles = roles_in_creation_order(roles, self._top.facts if self._top else None)
         try:
             sets = [(role, self._pod_set_of(role)) for role in roles if role.template is not None]
@@ -236,7 +234,7 @@ class _JobPlanner:
         return sets, self._unplannable_reason(roles, sets)
 
     def _topology_constraint(self, roles: Sequence[PodRole]) -> GangTopology:
-        """Return the topology that the templates require of `ganger schedule`; a queue uses selectors."""
+        """Return the topology label that the Pod templates require; none if a queue places the job."""
         required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
             from ganger.domain.observing.gangs.gang_members import (
@@ -313,12 +311,12 @@ class _JobPlanner:
         return bool(named) or any(leaf.parent or leaf.topology_key or leaf.entries for leaf in self._leaves)
 
     def _needed_pod_count(self, number: int) -> int:
-        """Return how many of the `number` Pods without a node must get one."""
+        """Return how many of the job's unbound Pods must get a node for it to start."""
         spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
         return max(number - spare, 1)
 
     def _add_gang(self, number: int, priority: int, *, preempts: bool) -> str | None:
-        """Add a gang for all Pods and return its key, unless they are one entity without it."""
+        """Add a PodGroup for all the job's Pods and return its key; None if none is needed."""
         if not self._is_job or self._must_preserve_groups() or (number == 1 and not self._leaves):
             return None
         names: Iterator[str] = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
@@ -344,7 +342,7 @@ class _JobPlanner:
         )
         return f"{self._namespace}/{name}"
 
-    def _priority_and_minimum_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
+    def _group_update_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
         """Yield an update that gives the only group its Pods' priority, and a minimum that fits the job."""
         bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
         if self._is_job and group.policy == "basic":
@@ -384,7 +382,7 @@ class _JobPlanner:
                 yield PodAdded(key=pod.key, group=group, object=body)
 
     def _ungate_and_add_flavors(self, spec: Manifest, role: str) -> None:
-        """Change `spec` as a queue does that admits the Pod."""
+        """Remove queue gates from a Pod spec, and add the flavors' node selector and tolerations."""
         if gates := [
             each
             for each in spec.pop("schedulingGates", None) or ()

@@ -24,7 +24,7 @@ _INSUFFICIENT_RESOURCE: Final = re.compile(r"(?:Insufficient|overused) ([^\s,;:]
 
 
 def causes_in_messages(messages: Sequence[str]) -> set[CauseKind]:
-    """The causes that `messages` name. A resource that a quota lacks is not one that the nodes lack."""
+    """Return the causes that scheduler messages name. A message about quota counts only as QUOTA."""
     causes = set()
     for text in map(str.lower, messages):
         if "quota" in text:
@@ -35,7 +35,7 @@ def causes_in_messages(messages: Sequence[str]) -> set[CauseKind]:
 
 
 def messages_match_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | None:
-    """Whether `messages` name `cause`; None if they name none that could be compared with it."""
+    """Return whether the scheduler's messages name ganger's cause; None if they cannot be compared."""
     named = causes_in_messages(messages)
     if cause is None or not named:
         return None

@@ -16,7 +16,7 @@ from ganger.advising.unmodelled_reasons import extender_managed_resources, unmod
 from ganger.domain.describing.figures import CauseKind, Gate
 from ganger.domain.describing.setbacks import (
     parse_binding_refusal,
-    parse_event_pause_end,
+    parse_pause_end_from_event,
     parse_preemption_pause_end,
 )
 from ganger.domain.findings.finding import Quoted
@@ -37,7 +37,10 @@ if TYPE_CHECKING:
 
 
 class SchedulerReports:
-    """The reports in the conditions and Events about `unit`. A simulated cluster has none."""
+    """The messages of the real scheduler and queue about pending Pods, from conditions and Events.
+
+    A simulated cluster has none.
+    """
 
     def __init__(self, unit: PendingPods, manifests: HasManifests) -> None:
         self._manifests = manifests
@@ -45,7 +48,7 @@ class SchedulerReports:
 
     @cached_property
     def last_refusal(self) -> SchedulerRefusal | None:
-        """Return the last refusal in the log. On a copy, it is about the cluster without the change."""
+        """Return the scheduler's last logged refusal; in a simulation, that of the unchanged cluster."""
         return (
             find_scheduler_refusal(self.cluster, self.state, self.unit.record)
             if self.state.is_observe_only
@@ -83,36 +86,36 @@ class SchedulerReports:
 
     @cached_property
     def preemption_paused_until(self) -> str | None:
-        """Return until when the unit may not preempt, from a condition or else an Event; else None."""
+        """Return when the pause on this job's preemption ends, from a condition or Event; else None."""
         if not self.messages:
             return None
         if until := parse_preemption_pause_end("\n".join(self.messages)):
             return until
         events = (each for pod in self.unit.pods for each in events_about(self.state, pod.namespace, pod.uid))
-        until = max((parse_event_pause_end(each.message) or "" for each in events), default="")
+        until = max((parse_pause_end_from_event(each.message) or "" for each in events), default="")
         with suppress(ValueError):  # no Event has a time
             return until if parse_rfc3339(until) > self.unit.now else None
         return None
 
     @property
     def withholds_preemption(self) -> bool:
-        """Whether `ganger schedule` has paused its preemption, or could not bind it after a preemption."""
+        """Whether `ganger schedule` will not preempt for the job: it is paused, or a binding failed."""
         cannot_bind = self.mentions_refused_binding or any(map(parse_binding_refusal, self.messages))
         return cannot_bind or self.preemption_paused_until is not None
 
     @property
     def mentions_ganger_only_rule(self) -> bool:
-        """Return True if `ganger schedule` delays the unit for a reason that only its own store has."""
+        """Return True if `ganger schedule` reports reserved nodes, avoided nodes or no preemption."""
         return self.mentions_held_nodes or self.mentions_avoided_nodes or self.withholds_preemption
 
     @property
     def needs_specific_members(self) -> bool:
-        """Whether `ganger schedule` lacks members, or room for members, that no other member can replace."""
+        """Whether `ganger schedule` reports that a required member is missing or does not fit."""
         return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM.text in each for each in self.messages)
 
     @property
     def refuses_leaders_with_followers(self) -> bool:
-        """Whether `ganger schedule` has tried it with its followers, as only the policy `gpu` does."""
+        """Whether `ganger schedule` refused the leaders together with their future Pods (policy `gpu`)."""
         is_led = self.group is not None and bool(self.group.followers)
         return is_led and bool(self.messages) and not self.awaits_members
 
@@ -136,7 +139,7 @@ class SchedulerReports:
 
     @cached_property
     def gang_system(self) -> "GangSystemAdapter | None":
-        """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
+        """The adapter of the group's third-party system, such as Volcano; None for a native or no group."""
         return gang_system_adapter(self._manifests, self.group)
 
     @cached_property
@@ -180,12 +183,12 @@ class SchedulerReports:
 
     @property
     def reports_volcano_queue_quota(self) -> bool:
-        """Whether Volcano has blamed the quota of the queue, as it also does if the cluster is too small."""
+        """Whether Volcano reports insufficient queue quota, which can also mean a too small cluster."""
         refusal = self.last_refusal
         return refusal is not None and "queue resource quota insufficient" in refusal.words.message
 
     @cached_property
-    def unjudged_reasons(self) -> tuple[str, ...]:
+    def unmodelled_refusal_reasons(self) -> tuple[str, ...]:
         """Return the scheduler's reasons for the refusal that ganger does not model."""
         return unmodelled_reasons_for_pods(self.state, self.unit.pods, self.messages)
 
@@ -207,7 +210,7 @@ class SchedulerReports:
 
     @cached_property
     def missing_resource_claim_gate(self) -> Gate | None:
-        """Return the gate for a missing (not just unread) ResourceClaim, which causes no message."""
+        """Return a Gate if a Pod's ResourceClaim is known not to exist; schedulers do not report that."""
         for pod in (
             self.unit.pods
             if self.refusal is None and self.unit.entity and self.unit.entity.gate is None

@@ -46,7 +46,10 @@ class SchedulingState(enum.Enum):
 
 @dataclass(frozen=True)
 class SchedulingUnit(PendingPods):
-    """A Pod or group to schedule, analysed at `level`. `shared` is set where all jobs are asked about."""
+    """A Pod or group that is scheduled as a whole, with its state and its analysis.
+
+    `level` is the level of detail. `shared` is set when all jobs are explained at once.
+    """
 
     level: int = 1
     shared: SharedStateCopy | None = None
@@ -90,7 +93,7 @@ class SchedulingUnit(PendingPods):
 
     @property
     def starts_only_in_dry_run(self) -> bool:
-        """Whether a dry run finds room or victims, while its scheduler has nominated no node."""
+        """Whether ganger's dry run would start the Pods, while the real scheduler has not acted."""
         if self.is_scheduled_by_ganger or self.scheduling_state is not SchedulingState.REFUSED:
             return self.scheduling_state is SchedulingState.FITS
         opinion, has_preempted = self.dry_run.opinion, any(pod.nominated for pod in self.pods)
@@ -98,7 +101,7 @@ class SchedulingUnit(PendingPods):
 
     @property
     def lacks_needed_member(self) -> bool:
-        """Return True if the scheduler needs specific members, while a dry run starts with any members."""
+        """Return True if a required member blocks the gang, which would otherwise start in a dry run."""
         return self.reported.needs_specific_members and self.starts_only_in_dry_run
 
     @cached_property
@@ -131,7 +134,10 @@ class SchedulingUnit(PendingPods):
 
     @cached_property
     def fresh_refused_attempt(self) -> GroupAttempted | None:
-        """Return a new attempt if it is refused, too. The last logged attempt can be out of date."""
+        """Retry a refused unit on the current state; return the attempt if it fails again, else None.
+
+        The last logged attempt can be out of date.
+        """
         entity = self.entity
         if entity is None or entity.gate is not None:
             return None

@@ -35,7 +35,7 @@ _RACE_MESSAGE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:a
 
 
 class ObjectWarning(NamedTuple):
-    """A message (`said`) `about` an object. It `may_be_cause` unless it is outdated or a symptom."""
+    """A warning message about an object. `may_be_cause` is False if it is outdated or only a symptom."""
 
     about: Ref
     said: Quoted
@@ -146,7 +146,10 @@ def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
 def _event_warnings(
     about: Ref, quotes: Iterable[Quoted], since: int = 0, now: int | None = None
 ) -> Iterator[ObjectWarning]:
-    """Yield evictions, and warnings `since` the object's last progress. Pass `now` if it is healthy."""
+    """Yield the eviction Events, and the warning Events newer than the object's last progress.
+
+    Pass `now` for a healthy object: its warnings then expire after ten minutes.
+    """
     events = list(quotes)
     since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
     for each in events:
@@ -159,7 +162,7 @@ def _event_warnings(
 
 
 def _parse_conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, str, Quoted]]:
-    """Return type, status and quote of each condition; none if malformed, which another check reports."""
+    """Return (type, status, message) for each status condition; empty if they are malformed."""
     try:
         return [
             (name := each.text("type"), each.text("status"), each.quote_status(by, reason or name, message))
@@ -185,6 +188,6 @@ def _normalize_kind(word: str) -> str:
 
 
 def _is_stale_cache_error(quote: Quoted, job_objects: set[tuple[str, str]]) -> bool:
-    """Whether a controller with an old cache has missed an object of the job, which exists."""
+    """Return True for an `already exists` or `not found` message about an existing object of the job."""
     found = _RACE_MESSAGE.search(quote.message)
     return found is not None and (_normalize_kind(found[1]), found[2]) in job_objects

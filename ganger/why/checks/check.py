@@ -28,7 +28,7 @@ class Check(ABC):
     """Whether all its findings have the status WAITS. Beside one that BLOCKS, none is then the headline."""
 
     def applies(self, case: Case) -> bool:
-        """Whether the check runs for this job. If not, the answer does not report its kinds as unread."""
+        """Return True if the check runs for this job; only then are its unread kinds reported."""
         return True
 
     @abstractmethod

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class CompetingJobs(NamedTuple):
-    """The jobs `ahead` of a job, the first one first, and the jobs `behind` it."""
+    """The competing jobs that are ahead of a job and behind it, in queue order."""
 
     ahead: tuple[Ref, ...] = ()
     behind: tuple[Ref, ...] = ()
@@ -34,7 +34,7 @@ class CompetingJobs(NamedTuple):
     def without_duplicates(
         cls, ahead: Iterable[Ref], behind: Iterable[Ref], own: Ref | None = None
     ) -> "CompetingJobs":
-        """List each job once, at its first position, and leave out `own`."""
+        """Build an instance that lists each job only at its first position, and omits the job `own`."""
         first = dict.fromkeys(each for each in ahead if each != own)
         return cls(
             tuple(first), tuple(each for each in dict.fromkeys(behind) if each != own and each not in first)
@@ -42,7 +42,7 @@ class CompetingJobs(NamedTuple):
 
 
 def competing_jobs_for(case: Case, cause: Finding) -> CompetingJobs | None:
-    """Return the jobs that compete for what the job lacks by `cause`; None if their order is unknown."""
+    """Return the jobs that wait for the same nodes or quota as this job; None if the order is unknown."""
     if cause.stage is Stage.SCHEDULING:
         return case.cached_for_all_jobs(
             lambda _: _competitors_for_nodes(case, cause.resource),
@@ -55,7 +55,7 @@ def competing_jobs_for(case: Case, cause: Finding) -> CompetingJobs | None:
     return competitors_in_gang_queue(case) if cause.code == Code.QUEUE_OVER_LIMIT else None
 
 
-def job_of_asked_object(case: Case) -> Ref:
+def job_of_queried_object(case: Case) -> Ref:
     """Return the job that was asked about, or the job of the Pod or group that was asked about."""
     return case.ref if case.record is None else case.job_of(case.record)
 
@@ -66,7 +66,7 @@ def job_of_pod_or_entity(case: Case, waiting: Entity | Pod) -> Ref:
 
 
 def scheduling_order_key(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
-    """Return the sort key for nodes: the order of the policy `gpu`, or else priority and age."""
+    """Return the sort key of a job that waits for nodes: the `gpu` policy's, or else priority and age."""
     state = case.state
     if isinstance(waiting, Pod):  # it is for another scheduler, so it is in no queue of the policy
         return (
@@ -80,7 +80,7 @@ def scheduling_order_key(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
 
 
 def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | None:
-    """Return the jobs that ask for `resource` on this job's nodes, but for the jobs that never fit."""
+    """Return the waiting jobs that request `resource` on this job's nodes, except jobs that never fit."""
     state, entity = case.state, None if case.unit is None else case.unit.entity
     if entity is None:
         return competitors_in_gang_queue(case) if state.read_objects else None
@@ -122,7 +122,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     return CompetingJobs.without_duplicates(
         ahead,
         (job_of_pod_or_entity(case, each) for at, each in others if at >= place),
-        job_of_asked_object(case),
+        job_of_queried_object(case),
     )
 
 

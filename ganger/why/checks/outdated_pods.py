@@ -29,10 +29,13 @@ _MOST_PODS: Final = 20
 
 
 def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
-    """Prepend the remedy to delete outdated Pods to the first cause of scheduling or startup."""
+    """Add a remedy to delete Pods that differ from their template, if there are any, to the findings.
+
+    It becomes the first remedy of the first blocking scheduling or startup finding.
+    """
     if not case.level or case.shared is not None or case.forked_at is not None:
         return findings
-    owners = {each.uid: each for each in case.job.parts if _can_get_new_template(each)}
+    owners = {each.uid: each for each in case.job.parts if _has_mutable_template(each)}
     causes = (each for each in findings if each.stage in (Stage.SCHEDULING, Stage.STARTUP))
     cause = next((each for each in causes if each.is_blocking and each.needs_change), None)
     if not owners or cause is None:
@@ -66,7 +69,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
     return [replace(told, remedies=(remedy, *cause.remedies)) if each is cause else each for each in findings]
 
 
-def _can_get_new_template(part: JobPart) -> bool:
+def _has_mutable_template(part: JobPart) -> bool:
     if part.reader is None or part.facts is None or part.facts.has_ended:
         return False
     return not part.reader.has_fixed_template
@@ -113,7 +116,7 @@ def _scheduling_field_differences(wanted: ManifestSection, actual: ManifestSecti
 
 
 def _image_differences(wanted: ManifestSection, actual: ManifestSection) -> Iterator[str]:
-    """Yield differences in image name or tag only: a webhook may set another registry, or a digest."""
+    """Yield how a Pod's images differ from its template's. Ignores registries and digests (webhooks)."""
     for pair in _containers_paired_by_name(wanted, actual):
         images = [each.text("image") for each in pair]
         if all(images) and "@" not in images[1] and len({each.rpartition("/")[2] for each in images}) > 1:

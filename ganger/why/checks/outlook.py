@@ -25,7 +25,7 @@ _NOT_WAITING: Final = frozenset(
 
 
 def classify_waiting_or_stuck(case: Case, findings: Sequence[Finding]) -> Outlook:
-    """Return whether the job is idle, waiting or stuck, by its headline. Later causes do not count yet."""
+    """Classify the job as idle, waiting, stuck or unknown, mainly by its first finding."""
     job, headline = case.job, findings[0]
     if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         headline = next((each for each in findings if each.stage is Stage.STARTUP), headline)

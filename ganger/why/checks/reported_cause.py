@@ -37,9 +37,9 @@ _POD_SLOTS_STEP: Final = "remove Pods that are not needed, or ask your administr
 
 
 def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """Return `findings`, led by the cause that a component reports if ganger cannot tell.
+    """Put the cause that a scheduler or a warning reports first, if ganger itself cannot tell.
 
-    A trial cannot see a message end, so remedies are tested without this step.
+    Tests of remedies skip this step, since a what-if never changes the reported messages.
     """
     if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
         return [_with_warning_of_workload(case, findings[0]), *findings[1:]]
@@ -57,13 +57,17 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
         # The note about missing rights says it.
-        if _is_doubt_speculative(case) or is_listing_forbidden(case.state, NODE):
+        if _fits_with_no_specific_doubt(case) or is_listing_forbidden(case.state, NODE):
             doubt = replace(doubt, repeats=(reported.code,))
     return [reported, doubt, *others]
 
 
 def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
-    """Return the "cannot tell" finding that is the headline, or is about a Pod that a controller awaits."""
+    """Return the "cannot tell" finding that a reported cause should precede, or None.
+
+    It is the first finding, or one about unread nodes or Pods with no blocker before it but a waiting
+    controller.
+    """
     for each in findings:
         is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
         if each.status is Effect.UNKNOWN and (each is findings[0] or (is_unread and each.said)):
@@ -102,7 +106,7 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
 
 
 def _next_step_text(reasons: Sequence[str]) -> str:
-    """Return advice for the scheduler's `reasons`. No smaller request helps where Pod slots lack."""
+    """Return advice for the scheduler's refusal reasons, with separate advice for "Too many pods"."""
     others = [each for each in reasons if "Too many pods" not in each]
     causes = causes_in_messages(others)
     if len(others) < len(reasons) and CauseKind.RESOURCES not in causes:
@@ -132,12 +136,12 @@ def _reported_cause_finding(stage: Stage, summary: Phrase, clause: Phrase, step:
     )
 
 
-def _is_doubt_speculative(case: Case) -> bool:
-    """Whether the doubt only lists what else may decide, and names nothing that a reader could supply."""
+def _fits_with_no_specific_doubt(case: Case) -> bool:
+    """Return True if the Pods fit in the dry run, and no specific reason or field puts that in doubt."""
     unit = case.unit
     if unit is None or unit.scheduling_state is not SchedulingState.FITS:
         return False
-    return not (unit.reported.unjudged_reasons or unit.dry_run.unmodelled_fields_reason)
+    return not (unit.reported.unmodelled_refusal_reasons or unit.dry_run.unmodelled_fields_reason)
 
 
 def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:

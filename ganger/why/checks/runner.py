@@ -109,7 +109,7 @@ def _would_block_future_pods(finding: Finding) -> bool:
 
 
 def _relevant_stages(case: Case) -> list[Stage]:
-    """The stages that can block the job. The checks of other stages are not even imported."""
+    """Return the stages that can block the job, so that other stages' checks need not be imported."""
     state, job = case.state, case.job
     if state.observed is not None or state.read_objects:
         return list(Stage)
@@ -180,7 +180,7 @@ def _checks_for(case: Case, stage: Stage) -> Sequence[Check]:
 
 
 def _is_stage_job_specific(case: Case, stage: Stage) -> bool:
-    """Whether `stage` reads the job itself, its Workload, or Events about Pods that were not created."""
+    """Return True if the stage's checks must run for this job, instead of reusing an identical job's."""
     if stage is Stage.QUEUE:
         return not case.job.pods
     return stage is Stage.CONTROLLER or (stage is Stage.CREATION and case.job.wanted is None)
@@ -197,7 +197,7 @@ def _new_findings_cache(_: Case) -> dict[Stage, _SharedFindings]:
 
 
 def _shareable_findings(case: Case, stage: Stage, results: FindingsByCheck) -> _SharedFindings:
-    """Return the findings that equal jobs can reuse, without remedies, which edit this job's objects."""
+    """Return by check the findings that identical jobs can reuse, stripped of job-specific remedies."""
     shared: _SharedFindings = {}
     for check in _checks_for(case, stage):
         if check.only_waits and case.shared and case.shared.for_headlines and _has_blocking_finding(shared):
@@ -217,7 +217,7 @@ def _has_blocking_finding(shared: _SharedFindings) -> bool:
 
 
 def _adapt_shared_finding(case: Case, first: Case, finding: Finding) -> Finding:
-    """Return a `finding` of the equal job `first`, with the Pod names and the quote of `case`."""
+    """Rewrite a finding reused from an identical job with this job's Pod names and scheduler message."""
     pairs = zip(first.cached(pods_in_attempt_order), case.cached(pods_in_attempt_order), strict=True)
     names: dict[object, str] = {theirs.name: own.name for theirs, own in pairs}
     clauses = tuple(tuple(names.get(part, part) for part in each) for each in finding.clauses)
@@ -226,7 +226,7 @@ def _adapt_shared_finding(case: Case, first: Case, finding: Finding) -> Finding:
 
 
 def _is_shareable_with_equal_jobs(case: Case, finding: Finding) -> bool:
-    """Return True if `finding` names the job only by its Pods, and quotes at most the refusal."""
+    """Return True if only Pod names and the scheduler's quoted message tie `finding` to this job."""
     job, unit = case.job, case.unit
     if unit is None or finding.said not in (None, unit.reported.refusal_quote):
         return False
@@ -238,10 +238,10 @@ def _is_shareable_with_equal_jobs(case: Case, finding: Finding) -> bool:
 
 
 def headline_text_for(cluster: Cluster, subject: str, now: int) -> str:
-    """The headline about the Pod or group `subject`; empty if nothing blocks it.
+    """Return the main reason why a Pod or group is blocked, as text; empty if nothing blocks it.
 
-    Whoever can read its namespace reads this, so it names no object of another one. It copies no State and
-    searches for no remedy. Only for the thread that writes to `cluster`.
+    The text names no object of another namespace, since tenants can read it. No State is copied and no remedy
+    is searched for. Call this only from the thread that writes to `cluster`.
     """
     ref = Ref.parse(subject)
     headline = next(

@@ -74,7 +74,7 @@ def runs_under_other_controller(case: Case) -> bool:
 
 
 def is_pod_running(case: Case, pod: Pod) -> bool:
-    """Return True if the containers of `pod` run. The phase is proof unless their statuses contradict it."""
+    """Return True if the Pod's phase is Running, no container is failing, and its node is not lost."""
     return pod.phase == "Running" and not (runs_on_lost_node(case, pod) or failing_containers(case, pod))
 
 
@@ -107,7 +107,10 @@ def enough_pods_are_bound(case: Case) -> bool:
 
 
 def job_state_from_pods(case: Case) -> life.JobState:
-    """Return whether the job's needed Pods wait, start or run. A replaced terminating Pod does not count."""
+    """Return the job's state (waiting, starting or running) from its bound and running Pods.
+
+    A terminating Pod that a controller will replace does not count as running.
+    """
     job = case.job
     is_replaced = bool(job.parts) and job.needed is not None
     bound = job.bound
@@ -139,7 +142,7 @@ def _is_sized_by_gang_minimum(case: Case) -> bool:
 def _job_state_of_gang(
     case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]
 ) -> life.JobState:
-    """Return whether a gang's minimum waits, starts or runs. Members that have succeeded count."""
+    """Return a gang's state (waiting, starting or running) by its minimum. Succeeded Pods count too."""
     tree = case.state.forest.tree(group)
     needs = min_pods_of_tree(tree)
     done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]
@@ -148,7 +151,7 @@ def _job_state_of_gang(
 
 
 def is_obviously_running(case: Case) -> bool:
-    """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
+    """Return True if all the job's Pods run or succeeded and none seems missing, without running checks."""
     job, state = case.job, case.state
     if not job.pods or job.missing or may_miss_runs(case):
         return False

@@ -24,7 +24,7 @@ from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
-from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group
 from ganger.why.explaining.misfits.nearly_suitable import NearNode, NodeSuitability
@@ -34,7 +34,7 @@ _MAX_TAINTS = 8
 _MAX_NEAR_NODES = 16
 
 
-def search_uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_nodes_to_uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     cordoned = (
         name
         for (taints, unschedulable), names in context.nodes_by_taints.items()
@@ -54,9 +54,9 @@ def search_fewest_nodes(
     nodes: Iterable[str],
     make: Callable[[Sequence[str]], Remedy],
 ) -> Iterator[Remedy]:
-    """Yield the remedy that `make` builds for the fewest of `nodes` that are enough.
+    """Yield a remedy that changes as few of `nodes` as the job needs to start; `make` builds it.
 
-    Nodes that suit the Pods but for taints and cordons come first, and of these the nodes with more room.
+    Nodes that only a taint or cordon rules out are preferred, and among them those with more room.
     """
     every = list(nodes)
     ordered, enough = context.shortfall.nodes_by_room(every, _MAX_NODES)
@@ -64,7 +64,7 @@ def search_fewest_nodes(
         _nodes_fitting_but_for_taints(context, every), _MAX_NODES
     )
     ordered, enough = list(dict.fromkeys((*suitable, *ordered))), needed or enough
-    if first := _nodes_completing_domain(context, set(every)):
+    if first := _nodes_to_reopen_for_gang(context, set(every)):
         ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
     proved = prover.find_fewest_items(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
@@ -78,8 +78,8 @@ def _nodes_fitting_but_for_taints(context: SearchContext, names: Iterable[str]) 
     )
 
 
-def _nodes_completing_domain(context: SearchContext, names: set[str]) -> list[str]:
-    """Return the fewest of the tainted or cordoned `names` that give one domain room; may be empty."""
+def _nodes_to_reopen_for_gang(context: SearchContext, names: set[str]) -> list[str]:
+    """Return the fewest nodes to untaint or uncordon so that the gang fits in one topology domain."""
     if not (names and context.groups):
         return []
     pod = context.waiting_pods[-1]  # a leader, which is unlike the other members, is mostly the oldest
@@ -124,9 +124,7 @@ def _is_fault_taint(taint: Taint) -> bool:
 
 
 def is_tolerated_after_repair(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
-    """Return True if `tolerations` cover the taints that `node` still has after
-    `repair_and_uncordon_remedy`.
-    """
+    """Return True if `tolerations` cover the node's taints, apart from cordon and fault taints."""
     staying = (taint for taint in node.taints if taint.key != CORDON.key and not _is_fault_taint(taint))
     return all(
         taint.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(taint, tolerations) for taint in staying
@@ -134,7 +132,7 @@ def is_tolerated_after_repair(node: NodeFacts, tolerations: Sequence[Toleration]
 
 
 def repair_and_uncordon_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
-    """Return one remedy for both, since a health checker often sets a taint and a cordon."""
+    """Return a remedy that removes the nodes' fault taints and cordons: health checkers set both."""
     changes = []
     if faulty := [node for node in nodes if any(map(_is_fault_taint, node.taints))]:
         changes.append(_repair_remedy(faulty))
@@ -171,7 +169,7 @@ def _remove_taints(node: Manifest, matches: Callable[[Taint], bool]) -> None:
 
 
 def search_tolerations(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that adds tolerations to the waiting Pods, which existing Pods allow."""
+    """Yield a remedy that adds tolerations to the waiting Pods; they need not be recreated for it."""
     for taints in _untolerated_taints(context)[:_MAX_TAINTS]:
         proved = prover.prove(_toleration_remedy(context, taints))
         if proved is not None:
@@ -180,9 +178,9 @@ def search_tolerations(context: SearchContext, prover: Prover) -> Iterator[Remed
 
 
 def _untolerated_taints(context: SearchContext) -> list[tuple[Taint, ...]]:
-    """For each kind of node, the taints that repel a waiting Pod and may be tolerated.
+    """Return the sets of node taints that repel a waiting Pod and are safe to tolerate.
 
-    Those of suitable nodes come first, and then the fewest.
+    Sets on otherwise suitable nodes come first, then the smaller sets.
     """
     is_suitable: dict[tuple[Taint, ...], bool] = {}
     for (of_nodes, _), names in context.nodes_by_taints.items():
@@ -212,7 +210,7 @@ def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remed
     )
     every = ", ".join(map(format_taint, taints))
     words = f"add {by_count(len(taints), 'a toleration', 'tolerations')} for {every} to"
-    return with_target_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
+    return remedy_naming_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
 
 
 def add_toleration(taint: Taint, spec: Manifest) -> None:
@@ -227,7 +225,7 @@ def search_repair_and_uncordon(context: SearchContext, prover: Prover) -> Iterat
     """Yield a remedy that repairs or uncordons the fewest otherwise suitable nodes, small changes first."""
     nearest = {near.node: near for near in _repairable_near_nodes(context)[:_MAX_NEAR_NODES]}
     proved = prover.find_fewest_items(
-        list(nearest), lambda names: _reopen_near_nodes_remedy(context, [nearest[name] for name in names])
+        list(nearest), lambda names: _repair_or_uncordon_remedy(context, [nearest[name] for name in names])
     )
     if proved is not None:
         yield proved
@@ -253,7 +251,7 @@ def _is_cordon_or_fault_only(context: SearchContext, near: NearNode, pod: Pod) -
     return near.kind is CauseKind.CORDONS
 
 
-def _reopen_near_nodes_remedy(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
+def _repair_or_uncordon_remedy(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
     changes = []
     if cordoned := [near.node for near in nodes if near.kind is CauseKind.CORDONS]:
         changes.append(uncordon_remedy(cordoned))

@@ -23,8 +23,8 @@ _MAX_JOBS = 64
 class _RunningJob(msgspec.Struct, frozen=True, eq=False):
     """Another job that could be deleted or waited for. `running` counts its Pods on nodes.
 
-    `claimed`: they use devices or volumes that the waiting Pods may need. `end` is the sort key of a job
-    to wait for.
+    `claimed` is True if it uses devices or volumes that the waiting Pods may need. `end` sorts jobs by their
+    deadline.
     """
 
     subject: str
@@ -36,7 +36,7 @@ class _RunningJob(msgspec.Struct, frozen=True, eq=False):
 
 
 class _RunningJobs:
-    """The running jobs, or with `only_ending` those that can end. Each is built on first use."""
+    """A lazy index of running jobs by Pod; with `only_ending`, just jobs that end by themselves."""
 
     def __init__(self, context: SearchContext, *, only_ending: bool = False) -> None:
         self._context, self._only_ending = context, only_ending
@@ -53,7 +53,7 @@ class _RunningJobs:
                 yield unit
 
     def jobs_matching(self, matches: Callable[[Pod], object]) -> Iterator[_RunningJob]:
-        """Yield the jobs with a Pod that `matches`: lower priorities first, single Pods before groups."""
+        """Yield the deletable jobs that have a matching Pod: low priority first, Pods before groups."""
         pods = (pod for on_node in self._context.pods_by_node.values() for pod in on_node if matches(pod))
         return self.deletable_jobs_of(
             sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key))
@@ -83,7 +83,7 @@ class _RunningJobs:
 def search_job_deletions(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that deletes a minimal set of other jobs; low priorities and few Pods first.
 
-    If the claims of some are in the way, those come before all others.
+    Jobs that use volumes or devices which the waiting Pods need are tried before all others.
     """
     if (
         proved := _find_minimal_deletion(
@@ -94,9 +94,9 @@ def search_job_deletions(context: SearchContext, prover: Prover) -> Iterator[Rem
 
 
 def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that deletes a minimal set of those jobs that can end by themselves.
+    """Yield a remedy with a minimal set of jobs whose end would let the waiting job start.
 
-    All of them are tried, if need be.
+    Only jobs that can end by themselves count. The trial simulates their end by deleting them.
     """
     units = _RunningJobs(context, only_ending=True)
     nearest, guess = _deletion_candidates(context, prover, units)
@@ -133,18 +133,18 @@ def _find_minimal_deletion(
         units,
         lambda chosen: _delete_jobs_remedy(context, sorted(chosen, key=_deletion_sort_key)),
         guess=guess,
-        surely_needed=partial(_surely_needed_deletions, context),
+        surely_needed=partial(_jobs_that_must_end, context),
     )
 
 
-def _surely_needed_deletions(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
-    """Return the jobs that must end, by counting room; none if preemption or terminating Pods matter."""
+def _jobs_that_must_end(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
+    """Return the jobs that must end to free enough room; none if Pods are preemptible or terminating."""
     state = context.state
     lowest = min((*state.bound_priorities, *state.group_priorities), default=context.entity.priority)
     on_nodes = (pod for pods in context.pods_by_node.values() for pod in pods)
     if lowest < context.entity.priority or any(pod.deletion for pod in on_nodes):
         return set()
-    is_needed = context.shortfall.must_end_flags([unit.pods for unit in units])
+    is_needed = context.shortfall.which_jobs_must_end([unit.pods for unit in units])
     return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 
 
@@ -159,8 +159,7 @@ def _distinct_jobs(units: Iterable[_RunningJob]) -> list[_RunningJob]:
 def _jobs_freeing_room(context: SearchContext, units: _RunningJobs) -> tuple[list[_RunningJob], int]:
     """Return the jobs that use a lacking resource on nearly fitting nodes, and how many seem enough.
 
-    First come those that make room for one more Pod on a node, node by node. The others of these nodes
-    follow.
+    Jobs whose deletion lets one more Pod fit on a node come first, then the other jobs on these nodes.
     """
     shortfall = context.shortfall
     users = (
@@ -201,7 +200,7 @@ def _jobs_using_lacking_resources(
 def _count_jobs_to_delete(
     context: SearchContext, units: Sequence[_RunningJob], missing: int, node: str | None = None
 ) -> int:
-    """Count the first `units` that make room for `missing` Pods, on `node` if given; 0 if all do not."""
+    """Return how many jobs, taken in order, must go so that `missing` Pods fit; 0 if all are too few."""
     freed: dict[str, Counter[str]] = {}
     for count, unit in enumerate(units, 1):
         missing -= context.shortfall.add_freed_resources(

@@ -13,7 +13,7 @@ from ganger.why.counterfactuals.search_context import (
     SearchContext,
     combine_remedies,
     manifest_subject,
-    with_target_pods,
+    remedy_naming_pods,
 )
 from ganger.why.counterfactuals.trials import Prover
 
@@ -21,7 +21,7 @@ _MAX_NEW_PODS = 256
 
 
 def ungating_remedies(context: SearchContext) -> list[Remedy]:
-    """Return remedies for what gates the entity: each one alone, then all together."""
+    """Return a remedy for each reason why the Pod or group is gated, then one that combines them."""
     parts = [
         part
         for part in (
@@ -43,7 +43,7 @@ def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
     which = by_count(len(gates), "gate", "gates")
     words = f"remove the scheduling {which} {first_few(gates)} from"
     edits = tuple(ChangeObject("Pod", pod.key, _remove_gates) for pod in gated)
-    return with_target_pods(
+    return remedy_naming_pods(
         Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated
     )
 
@@ -75,7 +75,7 @@ def _create_group_remedy(context: SearchContext) -> Remedy | None:
 
 
 def _missing_group_manifest(context: SearchContext) -> Manifest | None:
-    """Build a manifest for the missing group; None if too little follows from its members."""
+    """Build a manifest for the missing group; None if its workloadRef or PriorityClass is unknown."""
     namespace, _, name = context.entity.key.partition("/")
     first = context.waiting_pods[0].spec
     spec: Manifest = {"schedulingPolicy": {"basic": {}}}
@@ -103,7 +103,7 @@ def _missing_group_manifest(context: SearchContext) -> Manifest | None:
 
 
 def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
-    """Return the remedy that recreates members with another `schedulerName`; None if there are none."""
+    """Return a remedy that gives all members the same `schedulerName`; None if none differs."""
     state = context.state
     foreign = [state.pods[key] for leaf in context.leaf_group_keys for key in state.members_of(leaf).foreign]
     if not foreign or not context.waiting_pods:
@@ -123,14 +123,16 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
 
 def search_missing_pods(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that creates the Pods that groups lack. Terminating Pods do not count."""
-    made = [manifest for group in context.groups for manifest in _replacement_pod_manifests(context, group)]
+    made = [
+        manifest for group in context.groups for manifest in _pod_manifests_up_to_min_count(context, group)
+    ]
     if 0 < len(made) <= _MAX_NEW_PODS:
         proved = prover.prove(_create_manifests_remedy(made))
         if proved is not None:
             yield proved
 
 
-def _replacement_pod_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
+def _pod_manifests_up_to_min_count(context: SearchContext, group: Group) -> Iterator[Manifest]:
     if group.kind != POD_GROUP:
         return
     members = context.state.members_of(group.key)
@@ -139,8 +141,7 @@ def _replacement_pod_manifests(context: SearchContext, group: Group) -> Iterator
 
 
 def _create_members_remedy(context: SearchContext) -> Remedy | None:
-    """Create the Pods that groups lack for their minimum, like an existing one. Missing groups are created
-    like the first of their siblings."""
+    """Return a remedy that creates the Pods and child groups that a gang lacks, by copying a sibling."""
     made = [manifest for group in context.groups for manifest in _missing_member_manifests(context, group)]
     return _create_manifests_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
 

@@ -9,9 +9,10 @@ from ganger.domain.state.unread_claims import unread_device_kinds
 
 
 class StartGoal(NamedTuple):
-    """The goal of a trial: that the waiting object starts. `bound` of its Pods are on nodes already.
+    """The success criterion of a trial: the waiting Pod or group starts.
 
-    `devices_were_read` is set in an observed cluster in which the devices of all its Pods can be judged.
+    `bound` counts its Pods that were on nodes before. `devices_were_read` is True in an observed cluster if
+    ganger has read all the DRA objects that these Pods need.
     """
 
     kind: str
@@ -22,14 +23,14 @@ class StartGoal(NamedTuple):
     def is_reached(self, state: State) -> bool:
         """Whether the Pod is bound, or the group has its minimum and more bound Pods than before.
 
-        A Pod which has a node but waits for a volume or a device does not count. Neither does a Pod which
-        a change has made from a template that was not read: it is placed without its devices.
+        A Pod which has a node but waits for a volume or a device does not count. Neither does a new Pod whose
+        ResourceClaimTemplate was not read: the trial ignores its devices.
         """
-        return self._is_bound(state) and (
+        return self._is_pod_or_gang_bound(state) and (
             not self.devices_were_read or _are_device_objects_read(state, self.kind, self.key)
         )
 
-    def _is_bound(self, state: State) -> bool:
+    def _is_pod_or_gang_bound(self, state: State) -> bool:
         if self.kind == "Pod":
             pod = state.pods.get(self.key)
             return pod is not None and pod.bound_to is not None and not pod.terminal
@@ -42,7 +43,7 @@ class StartGoal(NamedTuple):
 
 
 def _tree_has_minimum(state: State, tree: Tree) -> bool:
-    """Return True if the tree has its minimum bound. Expected followers count: no fork creates them."""
+    """Return True if the group tree has its minimum bound; a leader's future followers count, too."""
     if tree.group.kind == POD_GROUP:
         lacks = state.gpu.vacancies.get(tree.group.subject)
         followers = 0 if lacks is None else sum(each.node is None for each in lacks.expected)

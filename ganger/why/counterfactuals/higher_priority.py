@@ -11,12 +11,12 @@ from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
 class _PriorityClass(NamedTuple):
-    """A PriorityClass; one that is not `known` must be created first."""
+    """A candidate PriorityClass; `known` is False if it has to be created first."""
 
     value: int
     name: str
@@ -62,7 +62,7 @@ def _existing_higher_classes(context: SearchContext) -> list[_PriorityClass]:
 
 
 def _new_higher_classes(context: SearchContext) -> list[_PriorityClass]:
-    """Classes just above the priorities of those running Pods that would not be preempted now."""
+    """Return new PriorityClasses, each just above a running priority that the job cannot preempt."""
     values = {priority + 1 for priority in context.state.bound_priorities}
     values |= {priority + 1 for priority in context.state.group_priorities}
     taken = {facts.value for facts in context.state.priority_classes.values()}
@@ -103,13 +103,13 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
         after=str(chosen.value),
     )
     if context.entity.is_pod:
-        return with_target_pods(remedy, context.waiting_pods)
+        return remedy_naming_pods(remedy, context.waiting_pods)
     whole = f" {format_subject(context.entity.name)} and all its members, and create them again"
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting_pods))
 
 
 def higher_priority_text_prefix(example: str) -> str:
-    """Return the start of the remedy's text. The names of the Pods or of their template follow."""
+    """Return the start of the advice to raise the priority; the caller appends the Pods or template."""
     return f"set a higher priority, such as {example}, in"
 
 

@@ -15,8 +15,7 @@ from ganger.why.explaining.topology_domains import domain_noun
 
 
 def search_mismatch_fixes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Recreate the Pods or groups that differ, or move or delete those that run in another topology
-    domain."""
+    """Yield remedies for members that differ from their gang in priority, scheduler or topology domain."""
     if context.entity.verdict is not LastOutcome.ERROR or not context.groups or not context.waiting_pods:
         return
     for candidate in (*_remedies_to_match_root_group(context), *_remedies_for_split_domains(context)):
@@ -37,7 +36,7 @@ def _remedies_to_match_root_group(context: SearchContext) -> Iterator[Remedy]:
 
 
 def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) -> Remedy:
-    """Return the remedy that recreates waiting `pods` like their root group, and deletes bound ones."""
+    """Return a remedy that recreates pending Pods to match their root group, and deletes bound ones."""
     waiting = [pod for pod in pods if pod.node is None]
     running = [pod for pod in pods if pod.node is not None]
     scheduler = context.waiting_pods[0].spec.scheduler
@@ -96,8 +95,10 @@ def _set_priority_class(manifest: Manifest, name: str | None) -> None:
 
 
 def _recreate_groups_remedies(context: SearchContext, root: Group, odd: list[Group]) -> Iterator[Remedy]:
-    """Recreate groups with the PriorityClass of the root: PodGroups with their Pods, composites with the
-    whole tree."""
+    """Yield a remedy that recreates the differing groups with their root group's PriorityClass.
+
+    A PodGroup is recreated with its Pods, a CompositePodGroup with the whole tree.
+    """
     subjects = {group.subject for group in odd}
 
     def match_root(manifest: Manifest) -> None:
@@ -134,8 +135,7 @@ def _recreate_leaves_edit(
 
 
 def _remedies_for_split_domains(context: SearchContext) -> Iterator[Remedy]:
-    """Bring running members into the topology domain that has most of them: label their nodes, or delete
-    them."""
+    """Yield remedies for a gang that runs in several topology domains: relabel nodes, or delete Pods."""
     for group in context.groups:
         if group.topology_key is None:
             continue

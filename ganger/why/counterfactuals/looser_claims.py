@@ -31,7 +31,7 @@ _MAX_TAINTS = 3
 
 
 class _EqualClaims(NamedTuple):
-    """Claims and templates with one `spec`, by kind and key. `users` recreate what uses the templates."""
+    """ResourceClaims and templates with the same spec; `users` are edits that recreate their Pods."""
 
     spec: ClaimedDevices
     objects: tuple[tuple[str, str], ...]
@@ -65,7 +65,7 @@ def search_fewer_devices(context: SearchContext, prover: Prover) -> Iterator[Rem
 
 
 def search_looser_claims(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield the first remedy that works: one more toleration, one selector less, or no constraints."""
+    """Yield a remedy that loosens a ResourceClaim: add a toleration, drop a selector or constraints."""
     for claims in _waiting_claims_by_spec(context):
         for candidate in islice(
             _looser_claim_remedies(claims, _tolerable_device_taints(context.state.devices)), _MAX_RULES
@@ -77,7 +77,7 @@ def search_looser_claims(context: SearchContext, prover: Prover) -> Iterator[Rem
 
 
 def _waiting_claims_by_spec(context: SearchContext) -> Iterator[_EqualClaims]:
-    """The templates and the unallocated claims which the waiting Pods name."""
+    """Yield the waiting Pods' unallocated ResourceClaims and claim templates, grouped by equal spec."""
     devices = context.state.devices
     by_spec: dict[ClaimedDevices, list[tuple[str, str]]] = {}
     for pod in context.waiting_pods:
@@ -95,7 +95,10 @@ def _waiting_claims_by_spec(context: SearchContext) -> Iterator[_EqualClaims]:
 def _template_user_edits_and_text(
     context: SearchContext, objects: tuple[tuple[str, str], ...]
 ) -> tuple[tuple[Edit, ...], str]:
-    """Return edits and text that recreate the templates' users: only new ones get a new claim."""
+    """Return the edits that recreate the Pods or groups using the claim templates, and their description.
+
+    A changed template affects only Pods and groups that are created afterwards.
+    """
     templates = {key.partition("/")[2] for kind, key in objects if kind == RESOURCE_CLAIM_TEMPLATE.name}
     of_group = any(entry.template in templates for group in context.groups for entry in group.entries)
     if of_group and (recreated := context.recreate_entity_edit(leave_unchanged)) is not None:
@@ -142,7 +145,7 @@ def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterato
 
 
 def _tolerable_device_taints(objects: DeviceObjects) -> list[Taint]:
-    """Return the taints of drivers and of rules that repel requests, and report no fault."""
+    """Return the NoSchedule and NoExecute device taints that are safe to tolerate: they mark no fault."""
     devices = (device for one in objects.pools.slices.values() for device in one.devices)
     taints = {parse_taint(taint) for device in devices for taint in device.get("taints") or ()}
     taints.update(rule.taint for rule in objects.taint_rules.values())
@@ -155,7 +158,7 @@ def _remove_selector(text: str, request: Manifest) -> None:
 
 
 def _rewrite_for_device_request(name: str, change: Rewrite) -> Rewrite:
-    """The rewrite of a claim or a template which makes `change` in one request or alternative."""
+    """Return a function that applies `change` to the named device request of a claim or template."""
     parent, _, alternative = name.partition("/")
 
     def rewrite(claim: Manifest) -> None:

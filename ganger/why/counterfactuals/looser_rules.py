@@ -13,12 +13,12 @@ from ganger.domain.kube.node_selectors import Requirement, equals_requirement, p
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
-from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
 class _DroppableRule(NamedTuple):
-    """A rule that Pods can have: which shapes have it, and how it is removed from a manifest."""
+    """A scheduling constraint of Pods, with functions to detect it and to remove it from a manifest."""
 
     name: str
     has: Callable[[PodShape], bool]
@@ -35,7 +35,7 @@ def search_constraint_to_drop(context: SearchContext, prover: Prover) -> Iterato
 
 
 def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
-    """Yield remedies that drop a topology constraint, each with edits that only recreate the objects."""
+    """Yield each remedy that drops a topology constraint, and control edits that recreate unchanged."""
     for group in context.groups:
         if group.topology_key is not None:
             recreated = context.recreate_entity_edit(partial(_drop_group_constraints, group))
@@ -71,14 +71,14 @@ def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
         pods = [pod for pod in context.waiting_pods if rule.has(pod.spec.shape)]
         if pods:
             words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
-            candidate = with_target_pods(
+            candidate = remedy_naming_pods(
                 Remedy(kind="dropConstraint", phrase=(words,), edits=edits, before=rule.name), pods
             )
             yield candidate, (context.recreate_pods_edit(pods, leave_unchanged),)
 
 
 def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _DroppableRule:
-    """Return the rule that drops the nodeSelector, but for `imposed` entries: a queue adds these again."""
+    """Return the rule that drops nodeSelector entries, except those that a queue would add again."""
 
     def drop(pod: Manifest) -> None:
         selector = pod["spec"].pop("nodeSelector", None) or {}
@@ -94,7 +94,7 @@ def _required_affinity_dropper(kind: str) -> Callable[[Manifest], object]:
     return lambda pod: ((pod["spec"].get("affinity") or {}).get(kind) or {}).pop(REQUIRED, None)
 
 
-def _drop_hard_spread(pod: Manifest) -> None:
+def _drop_hard_topology_spread(pod: Manifest) -> None:
     left = [
         constraint
         for constraint in pod["spec"].pop("topologySpreadConstraints", ())
@@ -125,7 +125,7 @@ _RULES = (
     _DroppableRule(
         "topology spread constraints that say DoNotSchedule",
         lambda shape: any(constraint.hard for constraint in shape.spread),
-        _drop_hard_spread,
+        _drop_hard_topology_spread,
     ),
     _DroppableRule(
         "required pod affinity",
@@ -165,7 +165,7 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
         remedy = Remedy(kind="correctValue", phrase=(f"replace {old} with {new} in",), before=old, after=new)
     pods = [pod for pod in context.waiting_pods if pod.spec.shape in shapes]
     edits = (context.recreate_pods_edit(pods, partial(_replace_node_requirements, changes)),)
-    if (proved := prover.prove(with_target_pods(replace(remedy, edits=edits), pods))) is not None:
+    if (proved := prover.prove(remedy_naming_pods(replace(remedy, edits=edits), pods))) is not None:
         yield proved
 
 

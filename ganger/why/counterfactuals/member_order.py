@@ -14,7 +14,7 @@ _MAX_SHAPES = 4
 
 
 def search_siblings_lean_setting(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that sets `siblings: lean`: each group of a tree gets its minimum before extras."""
+    """Yield a remedy that sets `siblings: lean`: all sibling groups get their minimum before extra Pods."""
     config = context.state.config
     if context.entity.kind != COMPOSITE or config.siblings == "lean":
         return

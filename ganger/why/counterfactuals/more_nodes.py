@@ -37,14 +37,14 @@ _MAX_NODE_KINDS: Final = 8
 
 
 class _NewNodes(NamedTuple):
-    """Nodes to add, each as the name of the node that it copies. The first `guess` seem to be enough."""
+    """A plan for new nodes: `models` names the nodes to copy, `guess` estimates how many are needed."""
 
     models: Sequence[str]
     guess: int
 
 
 def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that adds the fewest nodes for the job; of equal kinds, the first by name."""
+    """Yield a remedy that adds the fewest nodes with which the job starts; ties go by node name."""
     models, most = _model_nodes(context), min(len(context.pods_to_place), _MAX_NEW_NODES)
     of_one_kind = (
         _NewNodes([each] * most, context.shortfall.new_nodes_needed(each))
@@ -75,7 +75,7 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
 
 
 def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
-    """For a tree whose groups each need one domain: the nodes that complete the nearest domains."""
+    """Yield a plan that adds nodes to several topology domains, if each child group needs a domain."""
     inner = next((each for each in context.groups[1:] if each.topology_key), None)
     if inner is None:
         return
@@ -97,7 +97,7 @@ def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> 
         yield _NewNodes(plan, len(plan))
 
 
-def _facts_of_fresh_copy(context: SearchContext, model: str) -> NodeFacts:
+def _facts_of_new_node_like(context: SearchContext, model: str) -> NodeFacts:
     rewrite_as_new_node(f"{model}-new", "", node := deepcopy(context.stored("Node", model)))
     return node_facts(node)
 
@@ -105,7 +105,7 @@ def _facts_of_fresh_copy(context: SearchContext, model: str) -> NodeFacts:
 def _search_other_zones(
     context: SearchContext, prover: Prover, models: Sequence[str]
 ) -> tuple[int, Remedy] | None:
-    """Return the number and remedy of nodes like `models` in a zone that has only other kinds."""
+    """Try copies of the nodes in other zones; return the number needed and the remedy, or None."""
     nodes = context.state.nodes
     if ZONE not in (labels := nodes.facts(models[0]).labels):
         return None
@@ -121,10 +121,10 @@ def _search_other_zones(
 
 
 def _model_nodes(context: SearchContext) -> list[str]:
-    """One node of each kind on which a waiting Pod would fit if the node were empty; the best kind first.
+    """Return the nodes to copy: one of each node type that is large enough for a waiting Pod, best first.
 
-    Nodes which could serve its volumes and devices come first. Those that it may not use come last: they help
-    only together with another change.
+    Nodes that could serve the Pod's volumes and devices come first. Nodes that the Pod may not use come last:
+    they help only together with another change.
     """
     serves, kinds = context.waiting_claims.could_be_served_on, dict[object, str]()
     for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
@@ -149,10 +149,10 @@ def _model_nodes(context: SearchContext) -> list[str]:
 
 
 def _may_use_node_like(context: SearchContext, model: str) -> bool:
-    """Return True if a waiting Pod may use a new node like `model`, in the domain of the bound members."""
+    """Return True if a waiting Pod may use a copy of the node, given its gang's topology domain."""
     state, node = context.state, context.state.nodes.facts(model)
     if node.taints or node.unschedulable:
-        node = _facts_of_fresh_copy(context, model)
+        node = _facts_of_new_node_like(context, model)
     if context.groups and (key := context.groups[0].topology_key):
         bound = state.bound_pods_below(context.entity.kind, context.entity.key)
         taken = {
@@ -182,7 +182,7 @@ def _matches_node_selector(facts: NodeFacts, shape: PodShape) -> bool:
 
 
 def _node_kind_key(facts: NodeFacts) -> tuple[object, ...]:
-    """The properties that nodes of one kind have in common: all but their names."""
+    """Return a key that is equal for nodes with the same labels, resources and taints, names aside."""
     labels = tuple(
         (key, value) for key, value in facts.labels.items() if not _is_node_name_label(facts.name, key, value)
     )
@@ -205,7 +205,7 @@ def _is_node_large_enough(context: SearchContext, facts: NodeFacts, shape: PodSh
 
 
 def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int, zone: str = "") -> Remedy:
-    """Return the remedy that adds a node like each of the first `number` of `models`."""
+    """Return the remedy that adds `number` nodes, copied from the existing nodes named in `models`."""
     numbers, edits = Counter(models[:number]), list[ChangeObject]()
     for model, copies in numbers.items():
         drivers, left = NodeDrivers(context, model), _allocatable_after_daemon_sets(context, model)
@@ -254,7 +254,7 @@ def _format_node_count(number: int) -> str:
 
 
 def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> str:
-    """Return `2 nodes like n1 to rack r1`. `numbers` are by model. A domain is named if the job needs one."""
+    """Describe the nodes to add, as in `2 nodes like n1 to rack r1`."""
     key = _smallest_topology_key(context)
     domains = [context.state.nodes.facts(model).labels.get(key, model) for model in numbers]
     (model, number), *others = numbers.items()
@@ -270,7 +270,7 @@ def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> s
 
 
 def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
-    """Describe what a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
+    """Return ` (zone a, 8 devices)` for a node, as far as the waiting Pods claim volumes or devices."""
     zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
     parts = [f"zone {zone}"] if zone and context.waiting_claims.any_volumes else []
     parts += [count_noun(drivers.device_count, "device")] if drivers.device_count else []
@@ -278,7 +278,7 @@ def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
 
 
 def rewrite_as_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str] | None = None) -> None:
-    """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty.
+    """Rewrite a Node manifest in place as a new, schedulable node, optionally in another `zone`.
 
     `left` replaces its allocatable amounts.
     """
@@ -300,7 +300,7 @@ def rewrite_as_new_node(name: str, zone: str, node: Manifest, left: Mapping[str,
 def _search_new_node_kind(
     context: SearchContext, prover: Prover, requests: Counter[str], most: int
 ) -> tuple[int, Remedy] | None:
-    """Try nodes like the one nearest to `requests`, plus what it lacks and the selected labels."""
+    """Try a new node type with enough resources and the Pods' labels; return the count and remedy."""
     labels: dict[str, str] = {}
     for shape in context.shapes:
         labels |= labels_selected_by(shape)
@@ -342,14 +342,14 @@ def _search_new_node_kind(
 
 
 def _node_size_sort_key(requests: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
-    """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
+    """Sort node sizes by how few requested resources they lack, then largest first, GPUs leading."""
     return len(requests - size), [-size[name] for name in sorted(requests, key=gpus_first_key)]
 
 
 class NodeDrivers:
-    """The ResourceSlices and the CSINode of the node `model`, as far as the waiting Pods need them.
+    """The ResourceSlices and CSINode that must be copied along with a node for the waiting Pods.
 
-    A pool which other nodes use too does not grow with a new node, so it is left out.
+    Device pools shared with other nodes are left out: a new node does not enlarge them.
     """
 
     def __init__(self, context: SearchContext, model: str) -> None:
@@ -373,7 +373,7 @@ class NodeDrivers:
 
 
 def driver_copy_edits(state: State, model: str, node: str) -> Iterator[ChangeObject]:
-    """Yield edits that copy the ResourceSlices and CSINode of `model` to `node`, whichever Pods wait."""
+    """Yield edits that copy all node-local ResourceSlices and the CSINode of node `model` to `node`."""
     for pool in state.devices.pools.candidates_for_node(model):
         for one in pool.slices if pool.is_local_to(model) else ():
             yield ChangeObject("ResourceSlice", one.name, partial(_rewrite_slice_for_node, node))
@@ -394,7 +394,7 @@ def _rewrite_slice_for_node(node: str, manifest: Manifest) -> None:
 
 
 def _replace_device_uuids(node: str, device: Manifest) -> None:
-    """Derive new UUIDs, so that a selector for one device misses its copy. Equal values stay equal."""
+    """Give a copied device new, deterministic UUIDs, so that selectors for the original miss it."""
     for name, value in (device.get("attributes") or {}).items():
         if name.lower().endswith("uuid") and value.get("string"):
             value["string"] = sha256(f"{node}/{value['string']}".encode()).hexdigest()

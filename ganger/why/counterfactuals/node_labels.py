@@ -45,7 +45,7 @@ def _candidate_label_sets(context: SearchContext) -> Iterator[dict[str, str]]:
 
 
 def labels_selected_by(shape: PodShape) -> dict[str, str]:
-    """Labels with which `shape` selects a node; none if there is nothing that a label could fix."""
+    """Return the node labels that the Pod's nodeSelector and first required affinity term ask for."""
     labels = dict(shape.node_selector)
     for requirement in shape.required[0].labels if shape.required else ():
         if requirement.operator == "In":

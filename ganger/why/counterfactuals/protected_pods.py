@@ -27,7 +27,7 @@ HIGHEST_USER_PRIORITY: Final = 1_000_000_000
 
 
 class ProtectedPods:
-    """The Pods that must go on running while `waiting` get room.
+    """Determines which running Pods a remedy must not delete to make room for the waiting Pods.
 
     `workload_of` returns the owner of a Pod, as `Job/default/llama`.
     """
@@ -44,9 +44,10 @@ class ProtectedPods:
         self._daemons: set[object] = set()
 
     def must_keep_running(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
-        """Whether `pods`, which are of one job, must stay. Pods that `are_idle` serve no others.
+        """Return True if the waiting job or the cluster may need `pods`, which belong to one job.
 
-        This reads a manifest, but only one for a DaemonSet: that owns all Pods with its labels.
+        With `are_idle`, being a service does not protect them. The owner of a DaemonSet's Pods is read only
+        once, and remembered by their labels.
         """
         first = pods[0]
         if (first.namespace, first.labels) in self._daemons or any(map(self._may_be_needed, pods)):
@@ -57,9 +58,9 @@ class ProtectedPods:
             self._daemons.add((first.namespace, first.labels))
         if kind in _PER_NODE_OWNERS or made_by in self._workloads:
             return True
-        return kind in SERVICE_OWNERS and not (are_idle or self._use_wanted_devices(pods))
+        return kind in SERVICE_OWNERS and not (are_idle or self._pods_use_needed_devices(pods))
 
-    def _use_wanted_devices(self, pods: Sequence[Pod]) -> bool:
+    def _pods_use_needed_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)
         return any(requested) or self._claims.are_used_by(pods)
 
@@ -81,7 +82,7 @@ def is_daemon_set(workload: str | None) -> bool:
 
 
 def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
-    """Whether `pod` wants `other` near, or has a rule for its peers: one that selects both of them."""
+    """Return True if `pod` has affinity to `other`, or an anti-affinity or spread rule selects both."""
     both, terms = (pod.spec.peer, other.spec.peer), pod.spec.peer.terms or PodTerms()
     liked = (*terms.affinity, *(each.term for each in terms.preferred if each.weight > 0))
     if any(term_selects_peer(term, other.spec.peer, namespaces) for term in liked):

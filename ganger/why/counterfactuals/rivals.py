@@ -36,7 +36,7 @@ _MAX_K: Final = 8
 
 
 def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:
-    """Yield all that wait beside `own`: entities, and the Pods that the queue of `ganger schedule` lacks."""
+    """Yield each other waiting Pod or group with its demand, including Pods of other schedulers."""
     for entity in state.queue.entities.values():
         if entity is not own and (demand := _rival_demand(state, entity)) is not None:
             yield entity, demand
@@ -52,9 +52,9 @@ def single_pods_demand(shape: PodShape, count: int, priority: int, scheduler: st
 
 
 def _rival_demand(state: State, entity: Entity) -> Demand | None:
-    """Return the entity's demand. Some gangs take capacity before they fit as a whole.
+    """Return what a competing Pod or gang requests. A gang may count as single Pods:
 
-    The policy `gpu` reserves nodes for them, and kube-scheduler binds the Pods of a Workload one by one.
+    the policy `gpu` reserves nodes before a gang fits, and kube-scheduler binds a Workload's Pods one by one.
     """
     if (demand := demand_of(state, entity)) is None or entity.is_pod:
         return demand
@@ -71,9 +71,9 @@ def needs_only_resources(state: State, pod: Pod) -> bool:
 
 
 class Rivalry:
-    """Counts whether the job `own` still fits if other waiting Pods, its rivals, take capacity first.
+    """Computes whether a job still fits if other waiting Pods, its rivals, take capacity first.
 
-    Rivals are given as the number with each demand.
+    Each `rivals` argument maps a demand to the number of rivals that have it.
     """
 
     def __init__(self, state: State, own: Entity) -> None:
@@ -90,7 +90,7 @@ class Rivalry:
         self._capacity = CapacityBound(state)
 
     @cached_property
-    def _is_decided_by_resources(self) -> bool:
+    def _only_resources_matter(self) -> bool:
         """True if counting resources determines whether the job fits."""
         if self._state.config.added_plugins:
             return False  # a filter of another package can read more of a Pod than a Demand has
@@ -101,11 +101,11 @@ class Rivalry:
     def rivals_taking_room(self, rivals: Mapping[Demand, int]) -> list[Demand]:
         """Return the rivals that can take the job's room; none if the job fits in any order.
 
-        Where counting cannot tell, these are all rivals that fit on a node with room for the job.
+        If resource counts cannot prove that, every rival that fits on one of the job's nodes is returned.
         """
         rivals = self._rivals_that_may_fit(rivals)
         if not rivals or (
-            self._is_decided_by_resources
+            self._only_resources_matter
             and any(self._job_fits_despite_rivals(domain, rivals) for domain in self._node_rows_with_room)
         ):
             return []
@@ -115,7 +115,7 @@ class Rivalry:
             for some in by_shape.values()
             for row in some
         ]
-        nodes = rows if rows and self._is_decided_by_resources else slice(None)
+        nodes = rows if rows and self._only_resources_matter else slice(None)
         return [
             rival
             for rival in rivals
@@ -126,12 +126,12 @@ class Rivalry:
         ]
 
     def new_nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
-        """Count the nodes like `new` with which the job fits in any order; None if over `most`.
+        """Return how many new nodes let the job fit even if rivals go first; None if over `most`.
 
         More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
         lets no further rival in.
         """
-        if (domain := self._domain_of(new)) is None or not self._is_decided_by_resources:
+        if (domain := self._domain_of(new)) is None or not self._only_resources_matter:
             return None
         fitting: Mapping[Demand, int] = {}
 
@@ -164,7 +164,7 @@ class Rivalry:
 
     @cached_property
     def _node_rows_with_room(self) -> dict[str, dict[PodShape, list[int]]]:
-        """By topology domain and shape, the nodes that have room for one of the job's Pods."""
+        """The indexes of the nodes with room for one of the job's Pods, by topology domain and shape."""
         usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
         for shape in self._shapes if len(usage) else ():
             has_room = (
@@ -178,7 +178,7 @@ class Rivalry:
     def _rivals_that_may_fit(
         self, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
     ) -> dict[Demand, int]:
-        """The rivals that may come first, and may get their minimum with `number` more nodes like `new`.
+        """Return the rivals that could start before the job, after adding `number` copies of `new`.
 
         A Pod of a lower priority can overtake a job that is in backoff, and stays if the job never preempts.
         """
@@ -204,7 +204,7 @@ class Rivalry:
     def _job_fits_despite_rivals(
         self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
     ) -> bool:
-        """Whether enough of the job's Pods have a place in `domain`, with `number` more nodes like `new`."""
+        """Return True if the job fits in `domain` even after all rivals, given `number` new nodes."""
         places = (
             min(self._count_surely_fitting_pods(each, domain, rivals, new, number), n)
             for each, n in self._shapes.items()
@@ -275,7 +275,7 @@ class FreeNode(NamedTuple):
 def min_pods_fitting_after_rivals(
     request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]
 ) -> int:
-    """Return how many Pods with `request` surely fit. `nodes` and `rivals` map to their numbers."""
+    """Return a lower bound on how many of the job's Pods fit, wherever the rival Pods are placed."""
     places = {node: count_pods_that_fit(zip(node.free, request, strict=True)) for node in nodes}
     contested = {node: count for node, count in nodes.items() if node.rivals}
 

@@ -22,7 +22,7 @@ SURVIVED_ERRORS: tuple[type[Exception], ...] = (Exception,)
 
 
 def decision_limit_for_size(objects: int) -> int:
-    """Return how many decisions a search without a deadline gets: fewer with more Pods and nodes."""
+    """Return how many scheduling attempts a search without a deadline gets; fewer in a large cluster."""
     return max(_OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD), _MIN_DECISIONS)
 
 
@@ -33,7 +33,7 @@ class BudgetExhausted(Exception):
 class SearchBudget:
     """The limit of a search for remedies: a number of scheduling `decisions`, and a `stop` callback.
 
-    With None, the number follows from the size of the cluster, which `scale_to_cluster` reads. `failures` has
+    If `decisions` is None, `scale_to_cluster` derives it from the size of the cluster. `failures` has
     the error of each search that has failed, by the name of the search.
 
     `stop` is called before each decision, and ends the search if it returns True.
@@ -55,7 +55,7 @@ class SearchBudget:
             self.failures[name] = type(error).__name__
 
     def scale_to_cluster(self, state: State) -> None:
-        """Take the number of decisions for a cluster of this size, unless one was given."""
+        """Set the limit of scheduling attempts from the cluster's size, unless one was given."""
         if self._left is None:
             self._left = decision_limit_for_size(len(state.node_records) + len(state.pods))
 
@@ -64,7 +64,7 @@ class SearchBudget:
             raise BudgetExhausted
 
     def spend(self, decisions: int = 1) -> None:
-        """Use so many decisions. Raises `BudgetExhausted` if none is left."""
+        """Deduct scheduling attempts from the budget. Raises `BudgetExhausted` if none is left."""
         assert self._left is not None, "it does not know the size of the cluster"
         if self._left <= 0 or self._stop():
             raise BudgetExhausted

@@ -36,11 +36,10 @@ class OtherJob(NamedTuple):
 
 @dataclass(frozen=True)
 class SearchContext:
-    """A State, the entity in it that waits, and the manifests of its objects.
+    """The input of a search for remedies: the cluster state, the waiting Pod or group, and lookups.
 
-    `stored` returns the object of a kind and key as admission sees it, and `workload_of` what has made a Pod:
-    `Job/default/llama`. `job_of` returns the whole job of a Pod. `imposed` are the entries that a queue puts
-    into the nodeSelector of the Pods.
+    `stored` returns the manifest for a kind and key. `workload_of` returns a Pod's owner, such as
+    `Job/default/llama`, and `job_of` its whole job. `imposed` are nodeSelector entries added by a queue.
     """
 
     state: State
@@ -57,7 +56,7 @@ class SearchContext:
 
     @cached_property
     def pods_to_place(self) -> list[Pod]:
-        """The waiting Pods, and stand-ins for the followers that a leader Pod is tried with."""
+        """The waiting Pods, plus placeholders for the followers of a leader that do not exist yet."""
         return with_follower_placeholders(
             self.state, self.groups[0] if self.groups else None, self.waiting_pods
         )
@@ -97,16 +96,16 @@ class SearchContext:
 
     @cached_property
     def leaf_group_keys(self) -> list[str]:
-        """The PodGroups of the entity by key, which may not exist."""
+        """The keys of the waiting job's PodGroups, including those that are referenced but missing."""
         return [] if self.entity.is_pod else self.state.leaf_group_keys(self.entity.kind, self.entity.key)
 
     @cached_property
     def groups(self) -> list[Group]:
-        """The groups of the entity, parents first; none for a single Pod or below a missing group."""
+        """The waiting job's groups, parents first; empty for a single Pod or if the root is missing."""
         return self.groups_of_entity(self.entity.name)
 
     def groups_of_entity(self, subject: str) -> list[Group]:
-        """The groups of the entity `subject`, parents first; none for a Pod or below a missing group."""
+        """Return a root group and its descendants, parents first; empty for a Pod or a missing root."""
         root = None if subject.startswith("Pod/") else self.state.group_of(subject)
         return [] if root is None else list(self.state.forest.tree(root).groups())
 
@@ -153,11 +152,11 @@ class SearchContext:
 
 
 def leave_unchanged(manifest: Manifest) -> None:
-    """The Rewrite for objects that are created again without a change."""
+    """Do nothing: the rewrite function for objects that are recreated unchanged."""
 
 
 def combine_remedies(*remedies: Remedy) -> Remedy:
-    """Combine `remedies` into one, with the victims of the first."""
+    """Merge several remedies into one. Its list of evicted Pods is that of the first."""
     parts = tuple(part for each in remedies for part in each.parts or (each,))
     if len(parts) == 1:
         return parts[0]
@@ -174,8 +173,8 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
     )
 
 
-def with_target_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
-    """Return `remedy` for `pods`, with their names added to its phrase: `remove the nodeSelector from`."""
+def remedy_naming_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+    """Return `remedy` with the Pods that it changes recorded, and their names appended to its text."""
     is_recreated = any(isinstance(each, RecreateObjects) for each in remedy.edits)
     again = f", and create {by_count(len(pods), 'it', 'them')} again" if is_recreated else ""
     return replace(

@@ -19,10 +19,10 @@ from ganger.domain.state.state import State
 
 
 class RoomShortfall:
-    """The room for `needed` of `pods` in `state`, within one domain of `topology_key` if there is one.
+    """Estimates how many of a job's needed Pods lack room, in the cluster or the best topology domain.
 
-    `missing` is the number of Pods without room, at least 1. `resources` are all that nodes have.
-    Arrays have one element for each node.
+    `missing` is the number of Pods without room, at least 1. `resources` names every resource that a node
+    offers. Arrays have one element for each node.
     """
 
     def __init__(self, state: State, pods: Sequence[Pod], needed: int, topology_key: str | None) -> None:
@@ -49,20 +49,20 @@ class RoomShortfall:
         self.missing = max(needed - int(self._room[self._preferred].sum()), 1)
 
     def count_fitting_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
-        """Count the Pods for which `node` has room, with `freed` more of its resources."""
+        """Count the waiting Pods that would fit on `node` if the amounts in `freed` were released."""
         row = self._row[node]
         return count_pods_that_fit(
             (int(self._free[name][row]) + freed.get(name, 0), asked) for name, asked in self._asked.items()
         )
 
     def new_nodes_needed(self, model: str) -> int:
-        """Count the empty nodes like `model` that give its domain enough room; 0 if it has that."""
+        """Return how many copies of node `model` its topology domain needs for the job; 0 if none."""
         row = self._row[model]
         missing = max(self._needed - self._room_by_domain[self._domains[row]], 0)
         return -(-missing // max(int(self._room_if_empty[row]), 1))
 
     def add_freed_resources(self, freed: dict[str, Counter[str]], pods: Iterable[Pod], times: int = 1) -> int:
-        """Add what `pods` use to `freed`, which is by node. Returns for how many more Pods there is room."""
+        """Add the Pods' requests to the per-node totals `freed`; return how many more Pods then fit."""
         more = 0
         for pod in pods:
             if pod.node in self._row and not pod.terminal:
@@ -73,8 +73,8 @@ class RoomShortfall:
                 more += (self.count_fitting_on(node, there) - before) * bool(self._allowed[self._row[node]])
         return more
 
-    def must_end_flags(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
-        """Return for each of `jobs` whether the room is too small if all jobs but that one end."""
+    def which_jobs_must_end(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
+        """Return for each running job whether the waiting Pods lack room unless that job ends."""
         freed: dict[str, Counter[str]] = {}
         room = Counter(self._room_by_domain)
 
@@ -94,7 +94,7 @@ class RoomShortfall:
         return needed
 
     def nodes_by_room(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
-        """`nodes`, those with the most room first, and how many of them have room for the `missing` Pods.
+        """Return `nodes` sorted by most room, and how many are needed for the Pods that lack room.
 
         No more than `most` are returned, unless more are needed.
         """
@@ -105,11 +105,11 @@ class RoomShortfall:
         return ordered[: max(most, enough)], enough
 
     def is_in_best_domain(self, node: str) -> bool:
-        """Whether the Pods may use `node`, and it is in the topology domain that is nearest to enough."""
+        """Return True if the Pods may use `node`, and it is in the most promising topology domain."""
         return bool(self._preferred[self._row[node]])
 
     def nodes_nearest_to_fitting(self) -> Iterator[str]:
-        """All nodes: first those that the Pods may use, and of these the nearest to room for one more Pod."""
+        """Yield all node names: usable nodes first, ordered by how little they lack for one more Pod."""
         percent: AmountArray = np.zeros(len(self._names), dtype=np.int64)
         for name, asked in self._asked.items():
             left = np.minimum(self._free[name] - self._room * asked, asked)
@@ -118,7 +118,7 @@ class RoomShortfall:
         return (self._names[row] for row in order.tolist())
 
     def lacking_resources(self, node: str) -> list[str]:
-        """The resources of which `node` has too little free for as many Pods as it could have if empty."""
+        """Return the resources whose current use limits how many waiting Pods fit on `node`."""
         row = self._row[node]
         if self._is_mixed or not (most := int(self._room_if_empty[row])):
             return [name for name in self._free if name != PODS or not self._free[name][row]]

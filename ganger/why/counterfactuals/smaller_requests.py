@@ -21,7 +21,7 @@ from ganger.domain.kube.resources import (
     to_quantity,
 )
 from ganger.domain.state.objects import Pod
-from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, with_target_pods
+from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 
 _MAX_SHAPES = 4
@@ -34,7 +34,7 @@ request."""
 def search_lower_requests(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that lowers one request of the Pods of one shape by as little as is enough.
 
-    None if it also helps to recreate the Pods without a change, which are then tried last.
+    Nothing is yielded if merely recreating the Pods, which changes their order, would help as well.
     """
     for shape in context.shapes[:_MAX_SHAPES]:
         pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
@@ -54,7 +54,7 @@ def search_lower_requests(context: SearchContext, prover: Prover) -> Iterator[Re
 def _candidate_lower_requests(context: SearchContext, resource: str, request: int) -> Sequence[int]:
     """Return the smaller requests that a user would choose, the largest first.
 
-    A large request gets whole cores or GiB. Devices come as all of a node, or in powers of two.
+    Large requests are rounded to whole cores or GiB; device counts are powers of two, or a whole node's.
     """
     if resource in _STEPS or resource.startswith("hugepages-"):
         step = _rounding_step(resource, request)
@@ -70,7 +70,7 @@ def _rounding_step(resource: str, asked: int) -> int:
 
 
 def _requests_by_container(spec: Manifest, resource: str) -> dict[str, int]:
-    """The requests for `resource` in a Pod, by the words for their place: `container main`."""
+    """Return a Pod's requests for `resource`, keyed by a description such as `container main`."""
     owners = {"the whole Pod": spec} | {f"container {each['name']}": each for each in spec["containers"]}
     for each in spec.get("initContainers") or ():
         owners[f"{'sidecar' if is_sidecar(each) else 'init container'} {each['name']}"] = each
@@ -92,7 +92,7 @@ def _lower_request_remedy(
     ceilings: Sequence[int],
     rank: int,
 ) -> Remedy:
-    """The change that lowers the `largest` request in `specs` to one of `ceilings`, counted from 1."""
+    """Return the remedy that recreates the Pods with requests capped at `ceilings[rank - 1]`."""
     ceiling = ceilings[rank - 1]
     changes = dict.fromkeys(
         change for spec in specs for change in _describe_lowered_requests(spec, resource, ceiling)
@@ -106,7 +106,7 @@ def _lower_request_remedy(
         before=f"{to_quantity(resource, largest)} {resource}",
         after=f"{to_quantity(resource, ceiling)} {resource}",
     )
-    return with_target_pods(remedy, pods)
+    return remedy_naming_pods(remedy, pods)
 
 
 def _describe_lowered_requests(spec: Manifest, resource: str, ceiling: int) -> Iterator[str]:

@@ -31,16 +31,16 @@ class TrialResult(NamedTuple):
 
 
 class TrialFork(Protocol):
-    """Makes edits on a fork and lets it run. Refused edits start nothing.
+    """A callable that applies edits to a copy of the cluster, schedules it, and returns the result.
 
-    Raises `BudgetExhausted` when the search must end.
+    Edits that admission rejects count as no start. Raises `BudgetExhausted` when the search must end.
     """
 
     def __call__(self, edits: Sequence[Edit]) -> TrialResult: ...
 
 
 def smallest_sufficient_number(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
-    """Return the smallest number from 1 to `most` that is enough. A right `guess` takes two calls."""
+    """Bisect for the smallest number in 1..`most` that passes `is_enough`, trying `guess` first."""
     low, high = 1, most + 1  # below `low` no number is enough; from `high` on, all are
     for number in (guess, guess - 1, most):
         if low <= number < high:
@@ -55,7 +55,7 @@ def minimal_subset(
     guess: int = 0,
     surely_needed: SurelyNeeded[T] = lambda items: (),
 ) -> tuple[T, ...]:
-    """Return items that are enough, of which none can be left out; empty if all items are not enough.
+    """Return a minimal subset of `items` that passes `is_enough`; empty if even all of them fail.
 
     Earlier items are preferred. The first `guess` items are likely to be enough.
     """
@@ -75,9 +75,10 @@ def minimal_subset(
 
 
 class Prover:
-    """Tests changes on forks, each between the edits `before` and `after`.
+    """Tests on a copy of the cluster whether candidate remedies start the waiting job.
 
-    `not_helpful` are those that did not help, in order. Of a number or a set, only the largest form is there.
+    Each trial also applies the fixed edits `before` and `after`. `not_helpful` collects the failed
+    candidates; a search over a number or a set adds only its largest one.
     """
 
     def __init__(self, fork: TrialFork, before: Sequence[Edit] = (), after: Sequence[Edit] = ()) -> None:
@@ -94,13 +95,13 @@ class Prover:
         return proved
 
     def job_starts_after(self, edits: Sequence[Edit]) -> bool:
-        """Whether `edits` alone are enough, so that further changes are not needed."""
+        """Return True if the waiting job starts on a copy of the cluster with `edits` applied."""
         return self._run_trial(edits).started
 
     def find_smallest_number(
         self, most: int, make: Callable[[int], Remedy], *, guess: int = 0
     ) -> tuple[int, Remedy] | None:
-        """The smallest number from 1 to `most` for which the change `make(number)` helps, or None."""
+        """Return the smallest n up to `most` whose remedy `make(n)` starts the job, with that remedy."""
         proved = cache(lambda number: self._test_candidate(make(number)))
         number = smallest_sufficient_number(most, lambda number: proved(number) is not None, guess)
         if number is not None and (best := proved(number)) is not None:

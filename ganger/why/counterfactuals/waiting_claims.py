@@ -23,7 +23,7 @@ _Demands = tuple[tuple[ClaimCycle[Any], Hashable], ...]
 
 
 class WaitingClaims:
-    """The volumes and devices of `pods`, as far as `state` can judge them."""
+    """The volume and device claims of the waiting Pods, as far as ganger can evaluate them."""
 
     def __init__(self, state: State, pods: Sequence[Pod]) -> None:
         self._state = state
@@ -80,7 +80,7 @@ class WaitingClaims:
 
 
 def _prefilter_results(pod: Claimant, cycles: Sequence[ClaimCycle[Any]]) -> _Demands:
-    """Return the Pod's PreFilter result for each cycle; empty if it is refused for all nodes alike."""
+    """Run the volume and device plugins' PreFilter for the Pod; return no results if one rejects it."""
     try:
         return tuple((cycle, demand) for cycle in cycles if (demand := cycle.pre_filter(pod)) is not None)
     except PodRefused:

@@ -12,9 +12,9 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.counterfactuals.cordons import (
     search_node_repairs,
+    search_nodes_to_uncordon,
     search_repair_and_uncordon,
     search_tolerations,
-    search_uncordon,
 )
 from ganger.why.counterfactuals.deletions import search_job_deletions, search_jobs_to_wait_for
 from ganger.why.counterfactuals.gates import search_missing_pods, ungating_remedies
@@ -42,7 +42,7 @@ Finder = Callable[[SearchContext, Prover], Iterator[Remedy]]
 _CHEAP_SEARCHES: tuple[Finder, ...] = (
     search_mismatch_fixes,
     search_missing_pods,
-    search_uncordon,
+    search_nodes_to_uncordon,
     search_node_repairs,
     search_taint_rule_deletions,
     search_tolerations,
@@ -105,7 +105,7 @@ _ENOUGH_CHANGES = 4
 """With so many other changes, none is searched that recreates the object."""
 
 _AFTER_UNGATING: tuple[Finder, ...] = (
-    search_uncordon,
+    search_nodes_to_uncordon,
     search_node_repairs,
     search_taint_rule_deletions,
     search_more_nodes,
@@ -118,7 +118,7 @@ _MAX_PAIRS = 3
 
 
 class HelpfulChanges(NamedTuple):
-    """The changes that would help, and the names of those that were `not_tried` when the budget ended."""
+    """The result of a search: remedies that work, and the searches skipped for lack of budget."""
 
     changes: tuple[Remedy, ...] = ()
     not_tried: tuple[str, ...] = ()
@@ -131,9 +131,9 @@ class HelpfulChanges(NamedTuple):
 def find_helpful_changes(
     context: SearchContext, fork: TrialFork, budget: SearchBudget, only: Sequence[Finder] = ()
 ) -> HelpfulChanges:
-    """Changes that would start the entity that waits, if no other job waited; none if it will start anyway.
+    """Return changes that would start the waiting job if no other job waited; none if it starts anyway.
 
-    `fork` tests edits, and is first called without any. With `only`, no other finder is asked.
+    `fork` tests edits on a copy of the cluster. If `only` is given, just those searches run.
     """
     changes: list[Remedy] = []
     left = {find: name for find, name in _NAMES.items() if find in (only or SINGLE_CHANGES)}
@@ -148,7 +148,7 @@ def find_helpful_changes(
 
 
 def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
-    """The entry of the queue with which an object waits; None if it does not wait."""
+    """Return the scheduling queue's entry for a Pod or group; None if it is not waiting."""
     if kind != "Pod":
         return state.entity_of_group(kind, key)
     pod: Pod | None = state.pods.get(key)
@@ -192,10 +192,9 @@ def _run_searches_in_order(
 def _search_pairs_of_changes(
     context: SearchContext, fork: TrialFork, not_helpful: list[tuple[Finder, Remedy]]
 ) -> Iterator[Remedy]:
-    """Pairs of changes that only help together, as small as possible.
+    """Yield pairs of changes that start the job only together, each made as small as possible.
 
-    The later change is reduced first, next to the largest form of the earlier one. Then the earlier one is
-    reduced.
+    The second change is minimized while the first is at its largest; then the first is minimized.
     """
     done: set[tuple[Finder, Finder]] = set()
     for (first, one), (second, other) in combinations(not_helpful, 2):

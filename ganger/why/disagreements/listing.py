@@ -66,7 +66,7 @@ def find_disagreements(
     entity: str | None = None,
     limit: int,
 ) -> DisagreementList:
-    """At most `limit` disagreements between two points in time, of one `entity` or of all.
+    """Return up to `limit` cases in which ganger and the cluster's scheduler decided differently.
 
     Raises BadRequest if ganger is the scheduler of the cluster.
     """
@@ -80,7 +80,7 @@ def find_disagreements(
     last = cluster.position if until is None else until.position
     items: list[SchedulerDisagreement] = []
     explained = 0
-    for advice in _advice_unlike_scheduler(cluster, first, last):
+    for advice in _decisions_unlike_scheduler(cluster, first, last):
         if entity not in (None, advice.entity) or (since is not None and advice.at < since.now):
             continue
         if len(items) == limit:
@@ -92,7 +92,7 @@ def find_disagreements(
     return DisagreementList(items=tuple(items), explained=explained, more=False)
 
 
-def _advice_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
+def _decisions_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
     """Yield ganger's decisions that differ from the scheduler's between two positions, newest first.
 
     If no recorder has logged them, they are computed now.
@@ -100,15 +100,19 @@ def _advice_unlike_scheduler(cluster: Cluster, first: int, last: int) -> Iterato
     found: Iterable[Advised]
     if _was_written_by_recorder(cluster):
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
-        found = chain(map(decode_advice, logged), _advice_surviving_prune(cluster, first))
+        found = chain(map(decode_advice, logged), _disagreements_before_prune(cluster, first))
     else:
-        made = {advice_digest(each): each for each in _compute_advice(cluster) if each.agreement == DIFFERS}
+        made = {
+            advice_digest(each): each
+            for each in _replay_shadow_scheduler(cluster)
+            if each.agreement == DIFFERS
+        }
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
     return (advice for advice in found if first <= advice.snapshot <= last)
 
 
-def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
-    """The differences whose State was pruned, and which ganger still finds on the first State of the log."""
+def _disagreements_before_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
+    """Yield disagreements from the pruned part of the log that still apply to its oldest State."""
     begins = cluster.log.position_before_start()
     if first > begins:
         return
@@ -122,14 +126,14 @@ def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
 
 
 def _was_written_by_recorder(cluster: Cluster) -> bool:
-    """Return True for a log of `ganger record`. Files with watch events do not name their cluster."""
+    """Return True if `ganger record` wrote the log, and False if it was imported from files."""
     observed = cluster.state.observed
     if observed is not None and observed.source == "watch" and observed.cluster:
         return True
     return any(cluster.log.history(ALL_ADVICE, limit=1))
 
 
-def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
+def _replay_shadow_scheduler(cluster: Cluster) -> Iterator[Advised]:
     if is_snapshot_without_history(cluster.state):
         scheduler = ShadowScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
@@ -162,10 +166,10 @@ def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisag
 
 
 def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
-    """Return the scheduler and its message, or None if the difference has an explanation.
+    """Return the scheduler's name and message for a job that it refused and ganger would start.
 
-    It has one if ganger also refuses on a State that the scheduler may have seen, or if a later verdict of
-    the attempt names what ganger does not model.
+    None if ganger also refuses on a state that the scheduler may have seen, or if a later message of the same
+    attempt gives a reason that ganger does not model.
     """
     record = record_of(state, *advice.entity.split("/", 1))
     assert isinstance(record, Pod | Group)
@@ -185,7 +189,7 @@ def _confirm_disputed_refusal(cluster: Cluster, state: State, advice: Advised) -
 
 
 def _confirm_disputed_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
-    """Return the scheduler and what it did; None if the Pod fits there a second earlier or later.
+    """Return the scheduler's name and `bound it to …`; None if the Pod fit a second earlier or later.
 
     A node can change while a binding is on its way, and bindings arrive in another order than they were
     decided in.

@@ -77,7 +77,7 @@ def _pick_fields(fields: Mapping[str, Any], names: str) -> Manifest:
 
 
 def with_claim_references(state: State, pod: Pod, manifest: Manifest) -> Manifest:
-    """The plain `manifest` of `pod` with its claims. The devices of a Pod on a node are allocated already."""
+    """Return the Pod's manifest with its PersistentVolumeClaims and, if pending, ResourceClaims added."""
     volumes = [
         {"name": f"volume-{number}", "persistentVolumeClaim": {"claimName": key.partition("/")[2]}}
         for number, key in enumerate(_volume_claim_keys(state, pod))
@@ -90,7 +90,7 @@ def with_claim_references(state: State, pod: Pod, manifest: Manifest) -> Manifes
 
 
 def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
-    """The claims of `pods`, with all that decides whether they can be used on `nodes`."""
+    """Yield manifests of the Pods' PersistentVolumeClaims and the storage objects that they depend on."""
     objects = state.volumes
     claims = [objects.claims[key] for pod in pods for key in _volume_claim_keys(state, pod)]
     if not claims:
@@ -114,7 +114,7 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
 
 
 def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
-    """The claims of the pending `pods`, the pools that may reach `nodes`, and the claims that use those."""
+    """Yield manifests of the Pods' ResourceClaims, the nodes' device pools, and other claims on them."""
     objects = state.devices
     own = [f"{pod.namespace}/{name}" for pod in pods for _, name in _entry_and_claim_names(state, pod)]
     if not own and not any(state.requests_served_by_devices(pod.spec) for pod in pods):

@@ -45,7 +45,7 @@ MAX_ADMISSIONS: Final = 10_000
 def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[tuple[Manifest, ...], str]:
     """Return manifests that reproduce ganger's decision in an empty cluster, and a note on any flaw.
 
-    The note explains why they are missing or too many. `state` is that of the advice's snapshot.
+    The note says why there are no manifests, or that they may not be minimal. ganger decided on `state`.
     """
     example = _Example(cluster, state, advice)
     try:
@@ -62,7 +62,7 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
 
 
 def _drop_unneeded_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
-    """`names` without all that need not stay: large parts are tried first, single names last."""
+    """Shrink `names` while `enough` still accepts them, removing large chunks first, then single names."""
     size = len(names)
     while size:
         for start in reversed(range(0, len(names), size)):
@@ -73,7 +73,7 @@ def _drop_unneeded_names(names: Sequence[str], enough: Callable[[Sequence[str]],
 
 
 class _Example:
-    """The objects that reproduce a disagreement. `optional` may go: Pods for a binding, else nodes."""
+    """Builds manifests that reproduce a disagreement. `optional` names the Pods or nodes it may omit."""
 
     def __init__(self, cluster: Cluster, state: State, advice: Advised) -> None:
         self._cluster, self._state, self._advice = cluster, state, advice
@@ -95,7 +95,7 @@ class _Example:
         return self._admitted > MAX_ADMISSIONS
 
     def reproduces(self, kept: Collection[str]) -> bool:
-        """Whether ganger finds the same with these of the optional objects. Raises a Refused."""
+        """Return True if ganger decides alike with only the `kept` optional objects. May raise Refused."""
         state, uids, advice = State(), map(str, count(1)), self._advice
         state.config = self._state.config
         batch = Batch(state, self._cluster.manifest_at, now=advice.at, new_uid=uids.__next__)
@@ -107,7 +107,7 @@ class _Example:
         return found is not None and (found.agreement, found.message) == (advice.agreement, advice.message)
 
     def manifests(self, included: Collection[str]) -> list[Manifest]:
-        """The example with these of the optional objects. Nodes that are only counted are cordoned."""
+        """Return the manifests with the `included` optional objects; nodes not to be used are cordoned."""
         state, included = self._state, set(included)
         usable = included if self._advice.binding is None else self._chosen
         bound = [

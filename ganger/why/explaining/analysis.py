@@ -32,9 +32,9 @@ from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):
-    """The reason why a tree was gated or refused. Each of `clauses` is one fact.
+    """The reason why a Pod or a tree of groups was gated or refused. Each of `clauses` is one fact.
 
-    `absent` are objects that its Pods need and that do not exist. The rest is as in Cause.
+    `absent` are needed objects that do not exist. `Cause`, the rendered form, describes the other fields.
     """
 
     kind: CauseKind
@@ -91,8 +91,8 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     that exists but that the scheduler did not find.
 
     Details need the attempt to be repeated. `not_repeated` says that other rules made it, `plugin_error` that
-    a plugin of another package cannot be used. `looks` is there from level 2 on. `evicted` says which entity
-    preempted the object. `capacity` is that of a node.
+    a plugin of another package cannot be used. `looks` has per-node results, from detail level 2 on.
+    `evicted` says which entity preempted the object. `capacity` is that of a node.
 
     `summary` is the scheduler's message, `note` one sentence about the present state. `awaited` names the
     victims that have not ended yet.
@@ -138,7 +138,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
 class ClaimObstacle(NamedTuple):
     """An explanation about the volumes or devices of a refused Pod.
 
-    `objects` are the subjects in its `text`, and `resource` is short where a volume is.
+    `objects` are the objects that `text` names. `resource` is lacking on the nodes that reach the volume.
     `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.
     """
 

@@ -16,10 +16,10 @@ from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group, closed_node_clauses
+from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group, describe_closed_nodes
 from ganger.why.explaining.misfits.nearly_suitable import (
+    describe_nearly_suitable,
     first_waiting_pod,
-    near_node_clauses,
     suitability_for_shape,
 )
 from ganger.why.explaining.misfits.why_none_fits import (
@@ -76,8 +76,7 @@ def _missing_parent_cause(chain: ParentChain) -> RootCause | None:
 
 
 def _path_to_gated_group(state: State, tree: Tree) -> list[Group]:
-    """The path from a group down to the first one with scheduling gates or, if there are none, without a
-    quorum. Empty if nothing is missing."""
+    """Return the path down to the first group with gated Pods, or else too few members; empty if none."""
     if tree.group.kind == POD_GROUP:
         lacks = bool(state.members_of(tree.group.key).gated) or not state.forest.has_quorum(tree.group)
         return [tree.group] if lacks else []
@@ -110,7 +109,7 @@ def cause_of_refusal(state: State, findings: FindingsByGroup, group: Group, now:
 
 
 def _extend_path_to_refused_child(findings: FindingsByGroup, path: list[GroupFinding]) -> list[GroupFinding]:
-    """Extend `path`, which ends with a refused group, to the group that caused the refusal."""
+    """Extend a path of refused groups down to the descendant that caused the refusal."""
     while (below := _last_refused_child(findings, path[-1])) is not None:
         path = [*path, below]
     return path
@@ -142,8 +141,7 @@ def _group_has_minimum(findings: FindingsByGroup, group: str | None) -> bool:
 
 
 def _last_refused_child(findings: FindingsByGroup, above: GroupFinding) -> GroupFinding | None:
-    """The last child of a refused group that was refused by itself. After it, the minimum could not be
-    reached."""
+    """Return the last child group that failed on its own, not because of an ancestor; else None."""
     own = [
         each
         for each in findings.groups.values()
@@ -165,7 +163,7 @@ def _build_root_cause(
     pods = late if not shapes else shapes[0].pods
     domain, misfit = (
         None if pinned is None else pinned.domain,
-        _explain_group_misfit(state, last, shapes, now, alone=pinned is None),
+        _explain_unfit_group(state, last, shapes, now, alone=pinned is None),
     )
     if last.placements and best is not None:
         domain = best.domain
@@ -214,7 +212,7 @@ def _tainted_or_cordoned_clauses(
         return []
     tried = {each.domain for each in pinned.placements}
     found = [each for each in closed_domains_for_group(state, group, pod, now) if each.name in tried]
-    return closed_node_clauses(found[0], pinned.topology_key, pod.spec.shape.tolerations) if found else []
+    return describe_closed_nodes(found[0], pinned.topology_key, pod.spec.shape.tolerations) if found else []
 
 
 def _last_tried_domain_clause(path: Sequence[GroupFinding]) -> str:
@@ -226,7 +224,7 @@ def _last_tried_domain_clause(path: Sequence[GroupFinding]) -> str:
 
 
 def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
-    """The note that only one domain was tried because members already run there; empty if there are none."""
+    """Return a clause if running members tie the group to one topology domain; else nothing."""
     kind, _, key = last.group.partition("/")
     nodes = {pod.node for pod in state.bound_pods_below(kind, key)}
     domains = {
@@ -239,7 +237,7 @@ def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
     return (f"members already run in {last.placements[0].domain}, so the others must run there, too",)
 
 
-def _explain_group_misfit(
+def _explain_unfit_group(
     state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], now: int, *, alone: bool
 ) -> WhyNoneFits:
     """Explain why the members of a PodGroup do not fit. `alone`: no topology constraint applies to it."""
@@ -266,9 +264,9 @@ def _explain_group_misfit(
 def _explain_room_shortage(
     state: State, last: GroupFinding, shape: ShapeFinding, now: int
 ) -> WhyNoneFits | None:
-    """Compare the room that a group needs with what there is, if each node fits one equal member.
+    """Explain a refused gang as `it needs 4 nodes with 8 GPUs free, 3 have that`, or in similar words.
 
-    These are nodes if none of them could ever have two of its members.
+    None unless its members are equal, none is bound, and no node has room for more than one.
     """
     members = state.members_of(last.group.partition("/")[2])
     nodes = suitability_for_shape(state, shape, now)
@@ -291,14 +289,14 @@ def _explain_room_shortage(
     return WhyNoneFits(
         CauseKind.RESOURCES,
         (text,),
-        on_nodes=tuple(near_node_clauses(nodes.nearly_suitable_nodes)),
+        on_nodes=tuple(describe_nearly_suitable(nodes.nearly_suitable_nodes)),
         resource=nodes.scarcest_resource,
         objects=near_node_and_pod_subjects(nodes.nearly_suitable_nodes),
     )
 
 
-def cause_of_misfit(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
-    """Explain why a single Pod fits on no node; None if only Kubernetes' text has the reason."""
+def cause_of_unfit_pod(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
+    """Explain why a single Pod fits on no node; None if ganger adds nothing to the scheduler's message."""
     misfit = explain_why_none_fits(state, shape, now)
     if not shape.nodes and misfit.kind is CauseKind.PLUGIN:
         return None
@@ -314,8 +312,8 @@ def cause_of_misfit(state: State, shape: ShapeFinding, now: int) -> RootCause | 
 
 
 def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootCause | None:
-    """Explain why a filter failed for the member in `shape`; None if only Kubernetes' text does."""
-    cause, pod = cause_of_misfit(state, shape, now), state.pods.get(shape.pods[0])
+    """Explain why a filter plugin returned an error for a group's Pod; None if no detail is known."""
+    cause, pod = cause_of_unfit_pod(state, shape, now), state.pods.get(shape.pods[0])
     if cause is None or pod is None or pod.group is None:
         return None
     groups = state.forest.ancestor_chain(POD_GROUP, pod.group).groups
@@ -325,7 +323,7 @@ def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootC
 def _describe_fit_count(last: GroupFinding, pod: str) -> Phrase:
     """Describe how many Pods of a group fit before `pod`, which does not fit on any node.
 
-    The name is a part of its own, so that an equal gang can put the name of its Pod there.
+    The Pod's name is a separate element, so that the text can be reused for an identical gang.
     """
     if last.text == NEEDED_MEMBER:
         return pod, " belongs to the minimum, since no other member can replace it, and does not fit"

@@ -59,7 +59,7 @@ from ganger.why.explaining.repeated_attempt import (
 
 
 def add_repeated_details(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:
-    """`analysis` with the details that its repeated attempt, `again`, has for `level`.
+    """Return `analysis` with the details, up to `level`, found by replaying its scheduling attempt.
 
     At level 1 that is only whether `siblings: lean` would have started the tree, and why members of groups
     that have their minimum do not fit.
@@ -81,8 +81,8 @@ def add_repeated_details(analysis: Analysis, again: RepeatedAttempt, level: int)
     )
 
 
-def with_not_repeated_note(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
-    """`analysis` without details, since its attempt, `again`, has another result when it is repeated."""
+def with_replay_mismatch_note(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
+    """Return `analysis` with a note that replaying its scheduling attempt gave another result."""
     scheduler = again.attempt.scheduler
     rules = "earlier rules" if has_earlier_rules(scheduler) else "other rules"
     return replace(
@@ -93,7 +93,7 @@ def with_not_repeated_note(analysis: Analysis, again: RepeatedAttempt) -> Analys
 
 
 def _with_extra_member_refusals(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
-    """`analysis` of a tree that has its minimum, with the reasons why further members do not fit."""
+    """Return `analysis` with the reasons why members beyond the gang's minimum do not fit."""
     state, now, misfits = again.state, again.attempt.at, again.unfit_shapes()
     root = state.group_of(again.attempt.entity)
     recorded = again.recorded._replace(findings=replace(again.recorded.findings, shapes=misfits))
@@ -106,7 +106,7 @@ def _with_extra_member_refusals(analysis: Analysis, again: RepeatedAttempt) -> A
 
 
 def with_eviction_details(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
-    """`analysis` of an evicted object, with the other candidates for eviction in the attempt `again`."""
+    """Return the analysis of a preempted object, with the other candidates and why it was chosen."""
     assert analysis.evicted is not None
     preemption = summarize_preemption(again.recorded)
     if preemption is None:
@@ -141,8 +141,7 @@ def _node_overviews(
 ) -> Iterator[NodeOverview]:
     """Yield the filter and score results of the nodes for some Pods of the attempt.
 
-    These are the Pod that the question is about, or the first of each shape that does not fit, or, in a group
-    that was placed, the first of each shape.
+    Covered are the Pod asked about and one Pod of each refused shape; in a placed group, one of each shape.
     """
     wanted = _pod_keys_for_overviews(analysis)
     decided = analysis.verdict in (VerdictKind.SCHEDULED, VerdictKind.WAITING_ON_BINDING)
@@ -197,7 +196,7 @@ def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
 
 
 def _score_weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
-    """Return the weight of each score plugin. The scores about claims rate only Pods with claims."""
+    """Return the weight of each score plugin; volume and device plugins only if they scored the Pod."""
     rated = () if example is None else example.scores
     scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
     own = {plugin.name: plugin_weight(plugin, profile.weights) for plugin in scoring}
@@ -206,7 +205,7 @@ def _score_weights(profile: Profile, example: ScoredNode | None) -> dict[str, in
 
 
 def _scored_nodes(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:
-    """The nodes on which the Pod fits, by name, in the order of their names."""
+    """Return the scores of each node on which the Pod fits, keyed and sorted by node name."""
     points = {plugin: each.tolist() for plugin, each in scores.points.items()}
     names = turn.usage.names
     return {
@@ -222,7 +221,7 @@ def _score_sort_key(scored: ScoredNode) -> tuple[int, str]:
 
 
 class _FilterResults:
-    """The results of the filters for N nodes, and the free amounts of the resources that the Pod requests."""
+    """The filter results of each node for one Pod, and the node's free amounts of requested resources."""
 
     def __init__(self, turn: TriedPod, evaluation: Evaluation) -> None:
         self._names = turn.usage.names
@@ -233,7 +232,7 @@ class _FilterResults:
         self._free = {name: _free_per_node(turn, name) for name, _ in turn.shape.requests}
 
     def grouped_by_verdict(self) -> tuple[AlikeNodes, ...]:
-        """The nodes by result: first those on which the Pod fits, then the larger groups."""
+        """Group the nodes by equal filter results: feasible nodes first, then larger groups."""
         columns = np.concatenate([self._said, self._hopeless[np.newaxis]])
         by_verdict: dict[bytes, list[int]] = {}
         for row, column in enumerate(columns.T):
@@ -287,7 +286,7 @@ class _FilterResults:
 
 
 def _filter_rejections(evaluation: Evaluation, count: int) -> list[tuple[tuple[str, str], Mask]]:
-    """Filters with their reasons, and the nodes that they rule out."""
+    """Return each pair of filter plugin and reason, with a mask of the nodes that it rejects."""
     if evaluation.prefilter is not None and evaluation.prefilter_by is not None:
         return [((evaluation.prefilter_by, evaluation.prefilter), np.ones(count, dtype=np.bool_))]
     return [
@@ -310,7 +309,7 @@ def _free_per_node(turn: TriedPod, resource: str) -> list[int]:
 
 
 def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
-    """`preemption` of an attempt, with the units that could have been evicted, and the candidate nodes."""
+    """Return `preemption` with the Pods and groups that could have been evicted, and candidate nodes."""
     if not preemption.tried:
         return preemption
     victims, state = frozenset(preemption.victims), again.state

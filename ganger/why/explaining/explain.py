@@ -25,7 +25,7 @@ from ganger.why.explaining.recorded_attempt import RecordedAttempt, summarize_at
 
 
 def last_attempt_position(state: State, kind: str, key: str) -> int | None:
-    """The position of the attempt that explains why an object waits; None if there is none.
+    """Return the log position of the scheduling attempt that explains why an object waits, or None.
 
     A Pod that was created after the last attempt of its group was not part of it.
     """
@@ -53,9 +53,9 @@ def explain(
 ) -> Analysis:
     """The analysis of the object at `now` (microseconds). Raises KeyError if it does not exist.
 
-    `attempt` is the one at `last_attempt_position`, or else the one that bound the object. `binding` is that
-    of a Pod; without it the Pod counts as created on its node. `next_step` says what comes next if another
-    scheduler decides that. `unread_nodes` are missing from the State, but not from the cluster.
+    `attempt` is the scheduling attempt that last refused or bound the object. A Pod without a `binding`
+    counts as created on its node. `next_step` says what comes next if another scheduler decides that.
+    `unread_nodes` are missing from the State, but not from the cluster.
     """
     question = Question(state, now, attempt, binding, eviction, next_step, unread_nodes)
     match kind:
@@ -81,7 +81,7 @@ def explain_system_priority_class(state: State, name: str, body: Mapping[str, An
 def explain_deleted(
     ref: ObjectRef, *, at: LogMoment, position: int, gone_us: int, attempt: RecordedAttempt | None
 ) -> Analysis:
-    """Explain an object that the event at `position` deleted. `attempt` is the last that concerned it."""
+    """Return the analysis of a deleted object: when it was deleted, and its last scheduling attempt."""
     return Analysis(
         object=ref,
         at=at,

@@ -138,7 +138,7 @@ def _scheduler_message(question: Question, group: Group, entity: Entity) -> str:
 
 
 def below_minimum_note(state: State, group: Group) -> str:
-    """The note that fewer members run than the minimum; empty if there are enough."""
+    """Return a note like `, 2 fewer than its minimum of 4`; empty if enough members are bound."""
     if group.kind != POD_GROUP:
         return ""
     lacking = group.min_count - len(state.members_of(group.key).bound)
@@ -146,7 +146,7 @@ def below_minimum_note(state: State, group: Group) -> str:
 
 
 def _assumed_and_terminating_note(state: State, group: Group) -> str:
-    """Describe what the first assumed member waits for, and which members are being deleted."""
+    """Describe what delays the binding of a member that has a node, and which members are terminating."""
     waits = (
         f"; {pod.name} {describe_binding_wait(state, pod)}" for pod in members_awaiting_binding(state, group)
     )

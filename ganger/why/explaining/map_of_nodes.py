@@ -34,10 +34,10 @@ _RANKS: Final = {finding: rank for rank, finding in enumerate(NodeFit)}
 
 
 class NeededPods(NamedTuple):
-    """The `pods` that `group` needs to start; `pod` is the one that did not fit, or else the last.
+    """The Pods that a group needs placed to start. `pod` is the one that did not fit, or else the last.
 
-    `chain` are the groups above `pod`, from its own upward. `group` is the first of them with a topology
-    constraint, or else its own. `others` is how many Pods wait in the rest of the tree.
+    `chain` lists that Pod's group and its ancestors. `group` is the first of them with a topology constraint,
+    or else the Pod's own. `others` counts the waiting Pods in the rest of the tree.
     """
 
     pod: Pod
@@ -48,7 +48,7 @@ class NeededPods(NamedTuple):
 
 
 def _pods_needed_to_start(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
-    """Return the Pods that need room for the cause to go away. `waiting` are the Pods of its object."""
+    """Return the waiting Pods that must be placed to resolve the explanation's cause."""
     pod = _pod_named_by_cause(state, explanation, waiting)
     chain = () if pod.group is None else state.chain_to_root(pod.group).groups
     if chain and state.chain_to_root(chain[0].key).root is None:
@@ -66,7 +66,7 @@ def _pending_pods_below(state: State, group: Group) -> list[Pod]:
 
 
 def _pod_named_by_cause(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
-    """The first Pod that the cause names, or else the last one of the group that it names."""
+    """Return the first waiting Pod that the explanation blames, or else the blamed group's last Pod."""
     cause = explanation.cause
     if cause is None:
         return waiting[-1]
@@ -78,7 +78,7 @@ def _pod_named_by_cause(state: State, explanation: Explained, waiting: Sequence[
 
 
 def _pods_for_minimum(state: State, group: Group, pod: Pod, chain: Sequence[Group]) -> list[Pod]:
-    """The Pods that bring `group` to its minimum, with `pod` if that is below it."""
+    """Return the pending Pods that bring `group` to its minimum, preferring `pod` and its groups."""
     if group.kind != POD_GROUP:
         children = sorted(state.forest.children(group.key), key=lambda child: child not in chain)
         return [
@@ -101,7 +101,7 @@ def _pods_for_minimum(state: State, group: Group, pod: Pod, chain: Sequence[Grou
 
 
 class RoomOnNode(NamedTuple):
-    """A node `takes` so many Pods, and `placed` of them were put there. It `lacks` these resources."""
+    """How many waiting Pods fit on a node (`takes`) and were put there (`placed`), or why none fits."""
 
     finding: NodeFit
     takes: int = 0
@@ -150,7 +150,7 @@ def _room_by_node_within_domains(state: State, needed: NeededPods, usage: NodeUs
 def _place_pods_and_measure_room(
     usage: NodeUsage, counts: Mapping[PodShape, int], shape: PodShape
 ) -> Iterator[tuple[str, RoomOnNode]]:
-    """Place `counts` Pods in `usage`, then yield each node's name with its room for `shape`."""
+    """Simulate placing the needed Pods, then yield each node's name and how many of them it takes."""
     # A Pod which is placed has its claims. Then the filters cannot judge a further Pod.
     unplaced = None if shape.claimant is None else run_filters(usage, shape)
     placed = Counter(row for each, count in counts.items() for row in place_pods(usage, each, count))
@@ -226,7 +226,7 @@ def build_node_map(state: State, explanation: Explained) -> NodeMap:
     label = key or _rack_or_zone_label(state)
     fit = {name: each.placed if key else each.takes for name, each in room.items()}
     domains = _group_nodes_by_domain(
-        state, label, _mapped_nodes(state, pods, room, resource, now), fit, len(needed.pods)
+        state, label, _build_node_map_entries(state, pods, room, resource, now), fit, len(needed.pods)
     )
     best = max((each.fit for each in domains), default=0)
     return NodeMap(
@@ -262,7 +262,7 @@ def _map_of_running_pods(state: State, explanation: Explained, pods: Sequence[Po
     )
     room = dict.fromkeys(state.nodes.names(), RoomOnNode(NodeFit.UNUSED))
     domains = _group_nodes_by_domain(
-        state, label, _mapped_nodes(state, pods, room, resource, now), dict.fromkeys(room, 0), 0
+        state, label, _build_node_map_entries(state, pods, room, resource, now), dict.fromkeys(room, 0), 0
     )
     return NodeMap(
         object=explanation.object, at=explanation.at, resource=resource, label=label, domains=domains
@@ -270,7 +270,7 @@ def _map_of_running_pods(state: State, explanation: Explained, pods: Sequence[Po
 
 
 def _most_lacking_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
-    """The resource that most full nodes lack, then most small ones; of equals a GPU or the like."""
+    """Return the resource that most full nodes lack; ties go by too small nodes, then GPUs first."""
     lacking = Counter((each.finding, name) for each in room for name in each.lacks)
     names = {name for pod in pods for name, _ in pod.spec.shape.requests} | {name for _, name in lacking}
     return min(
@@ -291,7 +291,7 @@ def _rack_or_zone_label(state: State) -> str | None:
     return next((key for kind in _KINDS_OF_DOMAINS for key in ranked if domain_noun(key) == kind), None)
 
 
-def _mapped_nodes(
+def _build_node_map_entries(
     state: State, own_pods: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str, now: int
 ) -> list[MappedNode]:
     running = Counter(pod.node for pod in own_pods)
@@ -328,7 +328,7 @@ def _allocatable(state: State, node: str, resource: str) -> int:
 def _resource_users_by_node(
     state: State, entity: str, room: Mapping[str, RoomOnNode], resource: str
 ) -> dict[str, tuple[str, ...]]:
-    """Return, by node, the other jobs that use what it lacks, or else `resource`. Nominated Pods count."""
+    """Return, by node, the other jobs whose bound or nominated Pods use the resource lacking there."""
     amounts: dict[str, Counter[str]] = {}
     for pod in state.pods.values():
         node = pod.node or pod.nominated
@@ -350,7 +350,7 @@ def _requested_amount(pod: Pod, resource: str) -> int:
 def _group_nodes_by_domain(
     state: State, label: str | None, nodes: Iterable[MappedNode], fit: Mapping[str, int], needed: int
 ) -> tuple[MappedDomain, ...]:
-    """`nodes` by `label`, the best first. `fit` is how many of the `needed` Pods fit on each node."""
+    """Group the nodes into topology domains by the value of `label`, the best fitting domain first."""
     grouped: dict[str | None, list[MappedNode]] = {}
     for node in sorted(nodes, key=lambda node: (_RANKS[node.finding], node.name)):
         value = None if label is None else state.nodes.facts(node.name).labels.get(label)

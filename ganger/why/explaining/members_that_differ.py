@@ -23,7 +23,7 @@ from ganger.why.explaining.topology_domains import domain_noun
 
 
 def cause_of_broken_tree_rule(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:
-    """Explain how `entity`, which has groups, breaks the rule `broken`.
+    """Explain how a tree of groups violates a rule on its depth, equal members or topology domain.
 
     None if it no longer breaks the rule.
     """
@@ -42,7 +42,7 @@ def cause_of_broken_tree_rule(state: State, entity: Entity, broken: TreeRule) ->
 
 
 def cause_of_member_mismatch(state: State, entity: Entity) -> RootCause | None:
-    """Explain how members of `entity` differ although they must not; None if they do not."""
+    """Explain how a gang's members differ in priority, preemption policy or scheduler; else None."""
     tree = state.tree_of(entity)
     members = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
     fault = find_tree_fault(state, tree, members) if members else None
@@ -59,9 +59,9 @@ def differing_groups(state: State, root: Group) -> list[Group]:
 
 
 def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Pod]:
-    """The Pods that differ from `root` or, for the scheduler, from the first of `members`.
+    """Return the pending or bound Pods whose priority, preemption policy or scheduler is the odd one out.
 
-    `members` are Pods of a tree. Its Pods on nodes are checked, too.
+    Priority and policy are compared with the root group, the scheduler with the first of `members`.
     """
     first = members[0].spec.scheduler
     pods = (*members, *state.bound_pods_below(root.kind, root.key))

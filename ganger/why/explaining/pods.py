@@ -11,7 +11,7 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.causes import cause_of_misfit
+from ganger.why.explaining.causes import cause_of_unfit_pod
 from ganger.why.explaining.question import (
     Question,
     build_eviction,
@@ -133,7 +133,7 @@ def _explain_pending_pod(question: Question, analysis: Analysis, pod: Pod) -> An
     own = [shape for shape in attempt.findings.shapes if pod.key in shape.pods]
     analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes, question.now))
     if entity.is_pod and own:
-        analysis = replace(analysis, cause=cause_of_misfit(state, own[0], question.now))
+        analysis = replace(analysis, cause=cause_of_unfit_pod(state, own[0], question.now))
     return with_preemption_and_feasibility(question, analysis, entity)
 
 

@@ -147,7 +147,7 @@ def has_minimum_on_nodes(state: State, tree: Tree) -> bool:
 def group_verdict(
     question: Question, group: Group, entity: Entity | None, ended: Counter[str | None]
 ) -> VerdictKind:
-    """The state of `group`. Its waiting Pods are in the queue as `entity`; `ended` counts others."""
+    """Return the scheduling status of a group, such as gated, pending or scheduled."""
     state = question.state
     leaves = state.leaf_group_keys(group.kind, group.key)
     bound = any(state.members_of(leaf).bound for leaf in leaves)
@@ -202,8 +202,7 @@ def with_preemption_and_feasibility(question: Question, analysis: Analysis, enti
 def build_eviction(question: Question, *, whole: bool = True) -> Eviction | None:
     """Return the eviction of the question's object, with its preemptor; None if there was none.
 
-    For a group that runs on after an eviction (`whole` is False), this is about the Pod that was evicted
-    last.
+    If only part of a group was evicted (`whole` is False), the result names the Pod evicted last.
     """
     evicted = question.eviction
     if evicted is None:
@@ -230,7 +229,7 @@ def describe_running_members(on_nodes: int, assumed: Sequence[Pod]) -> str:
 
 
 def describe_binding_wait(state: State, pod: Pod) -> str:
-    """Describe what the assumed `pod` waits for, and how long. The text follows its name."""
+    """Describe what delays the binding of a Pod whose node is chosen, and when it times out."""
     if pod.deletion is not None:
         return "will not be bound"
     found = find_binding_blocker(state, pod)

@@ -22,10 +22,10 @@ REFUSED_STATUSES = ("Unschedulable", "Error")
 
 
 class RecordedAttempt(NamedTuple):
-    """An attempt in the log, at `position`.
+    """A scheduling attempt and its position in the log.
 
-    `findings` is the attempt that has the findings, at `findings_position`: an earlier one if nothing new was
-    found, else the attempt itself.
+    An attempt that found nothing new stores no results. `findings` is then the earlier attempt that has them,
+    at `findings_position`; otherwise it is the attempt itself.
     """
 
     position: int
@@ -98,7 +98,7 @@ def _summarize_node_reason(reason: NodeReason) -> Reason:
 
 
 def _requested_and_free_by_resource(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
-    """The requested resources, GPUs and the like first."""
+    """Return the requested and free amount of each resource of the refused Pods, GPUs first."""
     nodes = suitability_for_shape(state, shape, now)
     return tuple(
         _requested_and_free_amounts(found, nodes)
@@ -125,14 +125,14 @@ def _requested_and_free_amounts(finding: ResourceFinding, nodes: NodeSuitability
 
 
 class FindingsByGroup(NamedTuple):
-    """The findings of an attempt for the groups of a tree, by subject."""
+    """The results of one scheduling attempt for each group of a tree, keyed by `Kind/namespace/name`."""
 
     groups: Mapping[str, GroupFinding]
     shapes: Mapping[str, tuple[ShapeFinding, ...]]
     """Findings for members that did not fit."""
 
     def ancestors(self, finding: GroupFinding) -> list[GroupFinding]:
-        """The groups above one, the nearest first."""
+        """Return the results of a group's ancestor groups, the parent first."""
         above = []
         while finding.parent is not None:
             finding = self.groups[finding.parent]
@@ -140,21 +140,21 @@ class FindingsByGroup(NamedTuple):
         return above
 
     def refusing_ancestor(self, found: GroupFinding) -> GroupFinding | None:
-        """The group above that caused the refusal of this one; None if it was refused by itself."""
+        """Return the ancestor whose failure caused this group's refusal; None if it failed on its own."""
         return None if found.refused_with is None else self.groups[found.refused_with]
 
 
 def extra_members_do_not_fit(finding: GroupFinding) -> bool:
     """Whether a PodGroup has its minimum, but none of the members that were tried fit.
 
-    Then a group above was refused, and the findings for this one were dropped.
+    The log has no reasons for these members: they were dropped when an ancestor group was refused.
     """
     beyond = finding.scheduled >= finding.minimum and not finding.remaining and not finding.placed
     return finding.group.startswith(f"{POD_GROUP}/") and beyond and bool(finding.untried)
 
 
 def findings_by_group(state: State, recorded: RecordedAttempt | None) -> FindingsByGroup | None:
-    """The findings of an attempt for a tree; None if there is no attempt, or not one for a tree."""
+    """Index a scheduling attempt's results by group; None without an attempt, or if it has no groups."""
     if recorded is None or not recorded.findings.groups:
         return None
     shapes: dict[str, tuple[ShapeFinding, ...]] = {}

@@ -28,14 +28,13 @@ _REFUSED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION, Verdic
 
 
 class RepeatedAttempt(NamedTuple):
-    """A recorded attempt, and the State that it was based on."""
+    """A logged scheduling attempt with the cluster state that it saw, so that it can be replayed."""
 
     recorded: RecordedAttempt
     state: State
 
     @property
     def attempt(self) -> GroupAttempted:
-        """The attempt itself. Its findings may be in an earlier one."""
         return self.recorded.attempt
 
     @property
@@ -43,7 +42,7 @@ class RepeatedAttempt(NamedTuple):
         return self.state.queue.entities[self.attempt.entity]
 
     def reproduces_events(self, batch: Sequence[Payload]) -> bool:
-        """Whether the rules of this program decide `batch`, the attempt and the events that follow it."""
+        """Return True if replaying the attempt produces exactly the logged events in `batch`."""
         decision = decide(self.state, self.attempt.at)
         return decision is not None and with_scheduler_version(
             self.attempt.scheduler, decision.payloads
@@ -52,7 +51,7 @@ class RepeatedAttempt(NamedTuple):
     def tried_pods(self) -> Iterator[TriedPod]:
         """All Pods in the order in which they were tried.
 
-        Of Pods with the same shape that do not fit, only the first one of a PodGroup. Each item is valid
+        Equal Pods of a PodGroup that do not fit are represented by the first one. Each item is valid
         until the next one is read.
         """
         if self.attempt.outcome == "error":
@@ -100,7 +99,7 @@ class RepeatedAttempt(NamedTuple):
         )
 
 
-def is_worth_repeating(analysis: Analysis) -> bool:
+def is_attempt_worth_replaying(analysis: Analysis) -> bool:
     """Return True if repeating the scheduling attempt adds something even at detail level 1."""
     return siblings_lean_could_help(analysis) or only_extra_members_refused(analysis)
 

@@ -32,7 +32,7 @@ def results_per_tried_domain(finding: GroupFinding) -> tuple[Placement, ...]:
 
 
 def summarize_domains(finding: GroupFinding, *, where: str = "") -> str:
-    """The tried domains by reason, most frequent first, each with the best domain.
+    """Summarize in one line why the group fits in no topology domain, most frequent reason first.
 
     Example: `0/12 racks fit: 9 Insufficient nvidia.com/gpu (best: rack-7, 56 free, 64 needed), 3 …`. `where`
     names a larger domain (` in zone z1`).
@@ -49,7 +49,7 @@ def summarize_domains(finding: GroupFinding, *, where: str = "") -> str:
 
 
 def domain_closest_to_fitting(found: GroupFinding) -> PlacementFinding | None:
-    """The domain that came closest to having enough, of equals the first; None if none was tried."""
+    """Return the tried topology domain in which most of the group's Pods fit; None if none was tried."""
     return min(found.placements, key=_nearness_sort_key, default=None)
 
 
@@ -66,7 +66,7 @@ def describe_tried_domain(state: State, shape: ShapeFinding) -> str:
 
 
 def domain_noun(key: str) -> str:
-    """The word for one domain of a label: `rack` for `example.com/rack`. A `pod` of racks is no Pod."""
+    """Return `rack` for the label `example.com/rack`; a kind's name gets a suffix: `pod domain`."""
     word = key.rpartition("/")[2]
     return f"{word} domain" if find_kind(word) else word
 

@@ -70,7 +70,7 @@ def _refused_topology_domains(findings: FindingsByGroup, group: Group) -> tuple[
 
 
 def build_group_tree(question: Question, group: Group) -> TreeNode | None:
-    """The whole tree of `group`; None if it has none, or one without a root."""
+    """Return the status of each group in the tree of `group`; None for a lone PodGroup or a missing root."""
     root = question.state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or root.kind == POD_GROUP:
         return None

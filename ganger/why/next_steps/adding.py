@@ -28,13 +28,13 @@ _AWAIT_PROGRAM: Final = (
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """`findings`, with their own steps. If no remedy may be enough, the first open cause gets a step."""
+    """Add untested advice to the findings; the first blocking cause gets some if no remedy suffices."""
     if not (case.level and findings) or has_started(case, findings):
         return list(findings)
-    return without_forbidden_commands(case.state, _with_step_for_first_cause(case, findings))
+    return without_forbidden_commands(case.state, _with_advice_for_first_cause(case, findings))
 
 
-def _with_step_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     extended = [_append_steps(case, each, _pod_slot_or_volume_steps(case, each)) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
     if any(not one.leaves_job_blocked for each in extended for one in each.remedies):
@@ -62,18 +62,18 @@ def _with_step_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[
 
 
 def _pod_slot_or_volume_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
-    """The steps that are worth showing beside other remedies."""
+    """Return advice on the maxPods limit or on volume claims, which is shown even beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
     if finding.code in (Code.SCHEDULING_RESOURCES, Code.SCHEDULING_ROOM, Code.SCHEDULING_TOPOLOGY):
-        from ganger.why.next_steps.pod_slots import steps_for_pod_slots
+        from ganger.why.next_steps.pod_slots import advice_for_max_pods
 
-        if steps := steps_for_pod_slots(case, finding):
+        if steps := advice_for_max_pods(case, finding):
             return steps
     if finding.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_ROOM) and case.state.volumes.claims:
-        from ganger.why.next_steps.volume_claims import steps_for_claims
+        from ganger.why.next_steps.volume_claims import advice_for_volume_claims
 
-        return steps_for_claims(case)
+        return advice_for_volume_claims(case)
     return ()
 
 
@@ -84,7 +84,7 @@ def _append_steps(case: Case, finding: Finding, steps: Sequence[Remedy]) -> Find
 
 
 def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """Return `findings`; a job without a remedy gets advice on its wait."""
+    """Return `findings`; if none has a remedy, add advice on an awaited lock or an overdue controller."""
     if case.level and findings and not any(each.remedies for each in findings):
         findings = [replace(findings[0], remedies=tuple(_waiting_advice(case, findings[0]))), *findings[1:]]
     return list(findings)
@@ -111,7 +111,7 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
 
 
 def _jobs_owning_awaited_lock(case: Case, finding: Finding) -> list[tuple[Ref]]:
-    """The jobs of the same kind that have not ended, and own a lock which the message names."""
+    """Return the other active jobs of this kind that own a lock named in the controller's message."""
     top = case.job.parts[0] if case.job.parts else None
     if top is None or top.reader is None or finding.said is None:
         return []

@@ -20,8 +20,8 @@ from ganger.why.checks.common.operators import kubectl_logs_command
 from ganger.why.checks.common.program_logs import (
     check_program_runs_remedy,
     component_for_stage,
-    if_it_lasts_prefix,
     read_stage_logs_remedy,
+    remedy_prefix_unless_stalled,
 )
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
@@ -84,19 +84,19 @@ _WITHOUT_LOG: Final[Mapping[Stage, str]] = {
 
 
 def next_step_for(case: Case, finding: Finding) -> Remedy:
-    """Return the advice for the code of `finding`, or else the logs or Events to read at its stage."""
+    """Return the standard advice for a finding's code, or else which logs or Events to read."""
     if (
         finding.stage is Stage.CONTROLLER
         and (probe := last_readiness_failure(case))
         and probe[1] == finding.said
     ):
         pod = next(each for each in probe[0] if isinstance(each, Ref))
-        when = if_it_lasts_prefix(case, finding.said, "if it goes on failing, ")
+        when = remedy_prefix_unless_stalled(case, finding.said, "if it goes on failing, ")
         phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
         return Remedy(kind="fixProbe", phrase=phrase, commands=(kubectl_logs_command(pod),))
     if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
         return Remedy(kind="nextStep", phrase=(_AWAIT_RESERVATION,))
-    when = if_it_lasts_prefix(case, finding.said) if finding.status is Effect.WAITS else ""
+    when = remedy_prefix_unless_stalled(case, finding.said) if finding.status is Effect.WAITS else ""
     if text := STEPS.get(finding.code):
         return Remedy(
             kind="nextStep", phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,)
@@ -107,7 +107,7 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
 
 
 def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
-    """Return a step to learn what ganger cannot tell. No change is advised: no cause is known."""
+    """Return advice on how to investigate when ganger cannot tell why the job waits."""
     is_unread = doubt.is_about_unread or doubt.topic is Topic.PODS_NOT_READ
     if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
         text = (

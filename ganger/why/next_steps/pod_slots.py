@@ -12,8 +12,11 @@ from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 _MAX_SHAPES = 4
 
 
-def steps_for_pod_slots(case: Case, finding: Finding) -> list[Remedy]:
-    """Return untested steps: addresses may limit maxPods, and only a user knows which Pods can go."""
+def advice_for_max_pods(case: Case, finding: Finding) -> list[Remedy]:
+    """Return advice to raise maxPods or remove Pods, if the nodes' Pod limit blocks the job.
+
+    It is untested: IP addresses may limit maxPods, and only a user knows which Pods can go.
+    """
     if case.state.observed is None or not _lacks_pod_slots(case):
         return []
     more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"

@@ -21,8 +21,8 @@ from ganger.why.case.case import Case
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 
-def steps_for_claims(case: Case) -> list[Remedy]:
-    """The steps for the first claim that needs any. The claims of one job mostly have the same fault."""
+def advice_for_volume_claims(case: Case) -> list[Remedy]:
+    """Return advice for the job's first faulty PersistentVolumeClaim; the others mostly fail alike."""
     pods = (pod for each in unplaced_pods(case) for pod in each.pods)
     keys = (key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key))
     claims = filter(None, map(case.state.volumes.claims.get, keys))

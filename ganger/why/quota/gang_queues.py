@@ -27,7 +27,7 @@ from ganger.why.quota.listing import (
 
 
 def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
-    """List Volcano's Queues. Quota is `spec.deserved`; limit, what capability and guarantees leave."""
+    """List Volcano's Queues: quota is `spec.deserved`, the limit follows from capability and guarantees."""
     return _list_queues(VOLCANO_QUEUES, state, manifests_at, max_resources_of_queue)
 
 
@@ -93,7 +93,7 @@ def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: B
 def _quota_figures_by_resource(
     tree: GangQueues, queue: GangQueue, limit: ByResource
 ) -> Iterator[QuotaFigures]:
-    """Yield a queue's figures by resource. None is `lent`: neither system records whose quota is used."""
+    """Yield a Queue's quota, limit and use per resource. Volcano and KAI do not record lent quota."""
     gangs = tree.gangs_under(queue.name)
     allocated, waiting = (
         sum_by_resource(each.allocated for each in gangs),
@@ -132,5 +132,5 @@ def _build_quota_job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
 
 
 def _resource_for_formatting(resource: str) -> str:
-    """Return the resource whose unit `resource` has: KAI's GPUs are in thousandths, as cpu is."""
+    """Return cpu for KAI's GPU resource, since both are formatted from thousandths; else `resource`."""
     return CPU if resource == GPU else resource

@@ -27,7 +27,7 @@ from ganger.why.quota.listing import (
 
 
 def kueue_queues(state: State) -> QueuesOfSystem:
-    """List Kueue's ClusterQueues and cohorts. A cohort sums all below it, also what is not lent."""
+    """List Kueue's ClusterQueues and cohorts. A cohort's totals include quota that is not lent out."""
     reading = kueue_reading(state)
     listed = _KueueListing(state, QuotaTree(reading.objects))
     notes = dict.fromkeys((*map(_invalid_object_note, reading.faults), *listed.notes()))
@@ -35,7 +35,7 @@ def kueue_queues(state: State) -> QueuesOfSystem:
 
 
 class _KueueListing:
-    """The jobs of each ClusterQueue, and the sums of each node with all below it."""
+    """Collects each ClusterQueue's jobs, and sums quota and usage up the cohort tree."""
 
     def __init__(self, state: State, tree: QuotaTree) -> None:
         self.tree, self._state, self._objects = tree, state, tree.objects
@@ -153,7 +153,7 @@ class _KueueListing:
 
 
 def _invalid_object_note(fault: QueueStop) -> str:
-    """Describe an invalid object. All readers get the note, so it names nothing in a namespace."""
+    """Return a warning about an invalid object. All users see it, so namespaced names are omitted."""
     if "/" in fault.name:
         return f"A {fault.kind} is not understood, so figures can be wrong."
     why = ": ".join(filter(None, (fault.field, fault.value)))
@@ -172,7 +172,7 @@ def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter
 
 
 def _workload_sort_key(workload: KueueWorkload) -> tuple[int, int, str]:
-    """The higher priority first, then the older."""
+    """Return a key that sorts Workloads by highest priority, then oldest first."""
     reserved = workload.reservation
     return -workload.priority, reserved.since_us if reserved else workload.queue_order_time_us, workload.key
 

@@ -92,7 +92,7 @@ class QuotaQueue(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class QueuesOfSystem(NamedTuple):
-    """The queues of one system in any order, and sentences about what was not read or was assumed."""
+    """The queues of Kueue, Volcano or KAI, unsorted, with notes on missing data and assumptions."""
 
     queues: tuple[QuotaQueue, ...] = ()
     notes: tuple[str, ...] = ()
@@ -113,7 +113,7 @@ class QuotaListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def queues_with_tree_depth(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]]:
-    """The queues of a listing, each with the number of those above it."""
+    """Yield each queue with its depth in the queue tree. Parents must come before their children."""
     depths: dict[tuple[str, str, str] | None, int] = {}
     for queue in queues:
         depths[queue.identity] = depths.get(queue.parent_identity, -1) + 1

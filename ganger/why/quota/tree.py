@@ -27,10 +27,7 @@ def has_queues(state: State) -> bool:
 
 
 def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListing:
-    """Return all queues at `now` (microseconds), with all names.
-
-    `filter_listing` restricts it for a reader.
-    """
+    """Return all queues at `now` (microseconds), unredacted. `filter_listing` hides names from a user."""
     systems = _queues_by_system(cluster, state)
     queues = [queue for system in systems for queue in system.queues]
     notes = [note for system in systems for note in system.notes]
@@ -48,11 +45,11 @@ def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListin
 def filter_listing(
     listing: QuotaListing, *, sees: Callable[[str], bool] | None = None, queue: str | None = None
 ) -> QuotaListing:
-    """Return what a reader `sees` of `listing`; with a `queue`, only it and those above and below it.
+    """Restrict the listing to what a user may see, and optionally to one queue's branch of the tree.
 
-    `sees` is None for a reader of all namespaces. Any other gets the queues that their namespaces name, and
-    those above. Other jobs in them have no name. Raises NotFound if no such `queue` is seen. `sees` can wait,
-    so do not call this with a lock.
+    A user gets the queues that their namespaces use, and the ancestors of these, with the names of other
+    users' jobs removed. `sees=None` allows all namespaces. The callback `sees` can block, so hold no lock.
+    Raises NotFound if no visible queue is named `queue`.
     """
     queues, notes = listing.queues, listing.notes
     if sees is not None:
@@ -91,7 +88,7 @@ def _no_queues_note(state: State) -> str:
 
 
 def _in_tree_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:
-    """Each queue before those below it. Queues in or below a cycle have no top, and come last."""
+    """Yield the queues depth-first, parents first. Those in or below a parent cycle come last."""
     by_place = {
         each.identity: each for each in sorted(queues, key=lambda each: (each.system, each.name, each.kind))
     }
@@ -109,7 +106,7 @@ def _in_tree_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:
 
 
 def _with_ancestors(some: Iterable[QuotaQueue], every: Sequence[QuotaQueue]) -> list[QuotaQueue]:
-    """Return `some` and their ancestors, in the order of `every`."""
+    """Return the selected queues plus their ancestors, in the order of the full list."""
     above = {each.identity: each.parent_identity for each in every}
     included = set()
     for queue in some:

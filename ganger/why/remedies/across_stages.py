@@ -16,11 +16,11 @@ from ganger.why.remedies.judging import verify_remedy
 def quota_and_nodes_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
     """Return a remedy that only adds quota and nodes; None if none is enough. Raises `BudgetExhausted`.
 
-    Kueue has a raise for each flavor. The nodes are found on a copy that has the quota.
+    Each flavor's quota increase is tried in turn. Nodes are then added to a cluster copy with that quota.
     """
     in_queue = [[each] for each in _raise_quota_remedies_at(Stage.QUEUE, findings)] or [[]]
     for raises in in_queue:
-        whole = _add_nodes_until_job_starts(
+        whole = _complete_remedy_with_nodes(
             case, findings, [*raises, *_raise_quota_remedies_at(Stage.CREATION, findings)[:1]], budget
         )
         if whole is not None and not (whole.remains or whole.evicts):
@@ -33,7 +33,7 @@ def _raise_quota_remedies_at(stage: Stage, findings: Sequence[Finding]) -> list[
     return [each for each in proposed if each.kind == "raiseQuota" and each.edits and not each.evicts]
 
 
-def _add_nodes_until_job_starts(
+def _complete_remedy_with_nodes(
     case: Case, findings: Sequence[Finding], parts: list[Remedy], budget: SearchBudget
 ) -> Remedy | None:
     if (
@@ -55,7 +55,7 @@ def _add_nodes_until_job_starts(
 
 
 def _merge_remedies(parts: Sequence[Remedy]) -> Remedy:
-    """Combine `parts`. The commands of the raises stay, although new nodes have no command."""
+    """Combine remedies into one. Quota commands are retained, although adding nodes has no command."""
     commands = tuple(command for each in parts for command in each.commands)
     kind = "+".join(dict.fromkeys(each.kind for each in parts))
     return replace(combine_remedies(*parts), kind=kind, commands=commands)

@@ -60,9 +60,9 @@ def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None
 def with_victims_clause(
     case: Case, remedy: Remedy, jobs: Sequence[Ref] = (), *, are_examples: bool = False
 ) -> Remedy:
-    """Add to the phrase that `remedy` preempts `jobs`; by default the jobs of the Pods it evicts.
+    """Append "(preempts JOBS)" to the remedy's text; by default the jobs of its evicted Pods.
 
-    The victims `are_examples` if the scheduler preempts for each Pod by itself, unlike a trial.
+    `are_examples` adds "such as", for a scheduler that preempts Pod by Pod and may pick other victims.
     """
     victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
     if not (jobs := jobs or _distinct_owning_jobs(case, victims)):
@@ -76,7 +76,7 @@ def _distinct_owning_jobs(case: Case, records: Iterable[Pod | Group]) -> list[Re
 
 
 def shrink_to_bound_pods_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
-    """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
+    """Propose to shrink a non-gang job to its bound Pods. The search misses this, as it starts no Pod."""
     job = case.job
     if not is_asked_about_whole_job(case) or not job.bound or job.groups:
         return None
@@ -117,7 +117,7 @@ class _RemedyTranslator:
         return replace(change, commands=kubectl_commands_for(self._case, change.edits))
 
     def _edits_uncreated_object(self, change: Remedy) -> bool:
-        """Whether `change` edits what exists only on the Trial."""
+        """Return True if the remedy edits a Pod or group that is only planned, not yet created."""
         made = {*self._plan.roles, self._plan.gang}
         return any(key in made for edit in change.edits for key in _edited_object_keys(edit))
 
@@ -128,7 +128,7 @@ class _RemedyTranslator:
     # Other jobs
 
     def _has_controller(self, subject: str) -> bool:
-        """Whether `subject` is a job, or a group of another system. Its controller would replace its Pods."""
+        """Return True for a job, or a group owned by a job or gang system: its Pods get recreated."""
         if Ref.parse(subject).kind not in SCHEDULED_KINDS:
             return True
         group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
@@ -137,7 +137,7 @@ class _RemedyTranslator:
         )
 
     def _deletion_targets(self, job: Ref) -> list[Ref]:
-        """`job`, or its Pods if it is only the group that another system has for them."""
+        """Return what to delete: the job itself, or its live Pods if it is a controller's PodGroup."""
         if job.kind not in SCHEDULED_KINDS or not self._has_controller(job.subject):
             return [job]
         pods = view_of(self._case.state, self._case.manifests_at, job).pods
@@ -159,7 +159,7 @@ class _RemedyTranslator:
     def _template_remedy(self, change: Remedy) -> Remedy:
         """Move `change` from the Pods to the job's template.
 
-        A rule that no template has is from an earlier template, or else from the operator.
+        A constraint that the template lacks comes from an earlier template, or else from the job's operator.
         """
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
@@ -194,7 +194,7 @@ class _RemedyTranslator:
         return [role for role in self._roles if any(set(role.marks).issubset(each) for each in labels)]
 
     def _spec_with_requests(self, template: Mapping[str, Any]) -> Manifest:
-        """The spec of `template` with the requests that its Pods get."""
+        """Return a copy of the template's Pod spec with the resources that its Pods get on creation."""
         spec: Manifest = deepcopy(template["spec"])
         created = template_as_created(self._case.state, self._case.ref.namespace, template)["spec"]
         for part, made in zip((spec, *containers_of(spec)), (created, *containers_of(created)), strict=True):
@@ -254,7 +254,7 @@ def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
 
 
 def _job_or_workload_of_group(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
-    """The Job or the Workload from which the Job controller has made a group, and the words for it."""
+    """Return the Job or Workload that a PodGroup was generated from, and a phrase naming it; or None."""
     group = case.state.group_of(subject)
     if group is None or group.foreign or group.kind != POD_GROUP:
         return None

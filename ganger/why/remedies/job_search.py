@@ -43,9 +43,10 @@ _MAX_HOLD_CANDIDATES: Final = 8
 
 
 class JobSearch:
-    """Searches for changes that get a job's Pods onto nodes. `own` has their keys, if `case` is a job's.
+    """Searches for changes that get a job's Pods onto nodes.
 
-    If `case` is a copy of the Case that was `asked` about, the other jobs are read from that one.
+    The attribute `own` has the keys of the job's Pods if the question is about a whole job. If `case` is an
+    edited copy, pass the original as `asked`: other jobs are read from it.
     """
 
     def __init__(self, case: Case, budget: SearchBudget, asked: Case | None = None) -> None:
@@ -65,7 +66,7 @@ class JobSearch:
 
     @property
     def lacks_nodes(self) -> bool:
-        """Whether Pods of the job wait, and would not be placed even without other waiting jobs."""
+        """Return True if the job has pending Pods that would not be placed even with no job ahead."""
         return self.plan.entity is not None and self._outcome != "scheduled"
 
     def preempt_others_remedy(self) -> Remedy | None:
@@ -75,23 +76,23 @@ class JobSearch:
         return try_preempt_others(self._trial, self._goal.kind, self._goal.key, self._budget)
 
     def find_changes(self, *only: Finder, has_repairs: bool = False) -> HelpfulChanges:
-        """Return the changes that start the job now; with `only`, those of these finders.
+        """Return the changes that would start the job now. `only` limits which searches run.
 
-        If the job `has_repairs`, no pairs of changes are searched.
+        With `has_repairs`, only single changes are tried, no pairs.
         """
-        return self._search_on(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
+        return self._search_changes_on_trial(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
 
     def find_changes_after_jobs_end(self) -> HelpfulChanges:
         """Return the changes with which the job starts once the running jobs have ended."""
         trial = self._trial_after_jobs_end
-        return HelpfulChanges() if trial is self._trial else self._search_on(trial, REPAIRS)
+        return HelpfulChanges() if trial is self._trial else self._search_changes_on_trial(trial, REPAIRS)
 
     def shrinking_remedy_kinds(self) -> frozenset[str]:
         """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
         return remedy_kinds_for_oversized_job(self.plan.trial.state, self.plan.pods, self._case.job)
 
     def never_gets_nodes(self) -> bool:
-        """Return True if the job is refused even after all jobs have ended that can."""
+        """Return True if the job stays unschedulable even after every job that can end has ended."""
         trial, entity = self._trial_after_jobs_end, self.plan.entity
         if entity is None or entity.gate is not None:
             return False
@@ -100,7 +101,7 @@ class JobSearch:
 
     @cached_property
     def _trial_after_jobs_end(self) -> Trial:
-        """Return a Trial without the jobs that can end, and without any room reserved or kept for them."""
+        """Return a cluster copy without the jobs that can end, and without other jobs' reservations."""
         state, entity = self._trial.state, self.plan.entity
         own_keys = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
         pods = [
@@ -130,7 +131,7 @@ class JobSearch:
         )
         return trial
 
-    def _search_on(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
+    def _search_changes_on_trial(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
         return search_changes_on(
             trial,
             self._goal.kind,
@@ -162,11 +163,11 @@ def search_changes_on(
     job_of: Callable[[Pod], OtherJob],
     only: Sequence[Finder] = (),
 ) -> HelpfulChanges:
-    """Search for changes that would start the object that waits on `trial`, which stays unchanged.
+    """Search for changes that would start a pending Pod or group on a cluster copy, left unchanged.
 
-    `job` has the keys of all Pods of its job, if that was asked about. No change takes them away, and their
-    controller lets them go when they are made anew. `imposed` are the entries that its queue puts into their
-    nodeSelector. With `only`, no other finder is asked.
+    For a question about a whole job, `job` has the keys of its Pods: no change removes these, and they are
+    recreated without delay. `imposed` has the nodeSelector entries that the job's queue adds. `only` limits
+    which searches run.
     """
     state = trial.state
 
@@ -231,9 +232,9 @@ def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) 
 
 
 def _fork_with_published_policy(original: Trial, goal: Entity) -> Trial:
-    """A fork of `original`, with the policy `gpu` and its holds if the scheduler of `goal` has it.
+    """Fork the Trial, enabling the policy `gpu` and its node holds if the job's scheduler uses it.
 
-    Without the store of `ganger schedule`, the holds are found anew, by the policy on its Lease.
+    Without the store of `ganger schedule`, holds are recomputed from the settings published on its Lease.
     """
     state, pod = original.state, next(original.state.pending_pods_of(goal), None)
     published = published_policy(state, pod.spec.scheduler) if pod and state.is_observe_only else None

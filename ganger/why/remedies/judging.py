@@ -26,7 +26,7 @@ _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the cap
 def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
     """Test `remedy` on a copy of the cluster, and return it with the result. Raises `BudgetExhausted`.
 
-    If `remedy` says `then_waits`, a search has shown that the job fits once the running jobs have ended.
+    If `remedy.then_waits` is set, a search has shown that the job fits once the running jobs have ended.
     """
     budget.spend()
     with budget_interrupts_cel(budget):
@@ -46,14 +46,17 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
 
 
 def waiting_cannot_help(case: Case, findings: Sequence[Finding]) -> bool:
-    """Return True if the checks or a count show that the end of other jobs is not enough."""
+    """Return True if the job would stay blocked even after the other jobs have ended."""
     if not waits_only_for_other_jobs(findings):
         return findings[0].needs_change and findings[0].is_used_by_others is False
     return cause_that_outlasts_other_jobs(findings) is not None or case.cached(fits_when_jobs_end) is False
 
 
 def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
-    """Judge a remedy that placed the Pods by the checks of the other stages. This uses no budget."""
+    """Check that a remedy which gets Pods onto nodes also passes the other stages, such as the queue.
+
+    Returns the remedy with the result, and uses no search budget.
+    """
     unit = case.unit
     if not remedy.edits and not remedy.evicts:
         return remedy
@@ -72,10 +75,11 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
 
 
 def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
-    """Return the findings on a copy, but for the lack of Pods that its controller would now create.
+    """Return the findings left on an edited cluster copy, ignoring Pods that are about to be created.
 
-    A copy makes all Pods of a changed template at once. Their operator does not, so a circle stays.
-    A job that is ahead in a queue is a rival, and no cause, unless it was the only cause or never starts.
+    A copy creates all Pods of a changed template at once, but a real operator does not, so an earlier
+    circular-wait finding is carried over. A job ahead in the queue counts only if it was the sole cause or
+    can never start.
     """
     left = findings_of(after)
     causes = [each for each in before if each.needs_change]
@@ -89,9 +93,10 @@ def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
 
 
 def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
-    """Set `proved` and `remains` from the findings `left`. It is no proof if ganger cannot tell.
+    """Return the remedy marked as proved if no finding still blocks the job or leaves placement unknown.
 
-    No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
+    `remains` gets the first blocker. No kubelet runs on a copy, so its reports neither prove nor disprove a
+    remedy.
     """
     blocking = [each for each in left if each.needs_change or each.code == Code.SCHEDULING_PREEMPTION_PAUSED]
     remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
@@ -104,7 +109,7 @@ def is_placement_unknown(finding: Finding) -> bool:
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:
-    """Withdraw the proof if the job then needs a node that refuses it, or the room of a stuck Pod."""
+    """Mark the remedy unproved if it relies on a node that rejects the job, or on a stuck Pod ending."""
     setbacks = case.state.gpu.setbacks
     if not (remedy.proved and (setbacks.stuck or setbacks.has_refusing_nodes)):
         return remedy
@@ -117,13 +122,15 @@ def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remed
 
 
 def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
-    """Add the jobs that Kueue would preempt `after` the remedy, for this job or for others."""
+    """Return the remedy with the jobs that Kueue would then preempt, for this job or for others."""
     if (queued := queued_workload(after)) is None:
         return remedy
     keys = [each.workload for each in queued.admission.victims]
     if remedy.proved and remedy.kind != WAIT_FOR_JOBS and (before := queued_workload(case)) is not None:
         evicted = (
-            each for each in queued.predicted_cycles.evicted if each not in before.predicted_cycles.evicted
+            each
+            for each in queued.predictions_for_all_workloads.evicted
+            if each not in before.predictions_for_all_workloads.evicted
         )
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:

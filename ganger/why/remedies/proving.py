@@ -46,10 +46,11 @@ _ADDING_KINDS: Final = frozenset(("raiseQuota", "addNodes"))
 
 
 class RemedyResults(NamedTuple):
-    """`findings` with tested remedies. `not_tried` names the changes that were left when the budget ended.
+    """A job's findings with their tested remedies.
 
-    With a `plugin_error`, none was tested: a plugin of another package cannot be used. `failures` has a
-    sentence for each search that has failed. `fitting` is as for `ranked_remedies`.
+    `not_tried` names the changes skipped when the search budget ran out. `plugin_error` is set if a broken
+    third-party plugin prevented all tests. `failures` describes each search that raised an error. `fitting`
+    has the remedy kinds that shrink an oversized job, for `ranked_remedies`.
     """
 
     findings: list[Finding]
@@ -61,12 +62,12 @@ class RemedyResults(NamedTuple):
 
     @property
     def remedies(self) -> list[Remedy]:
-        """The remedies of all findings, in the order of the answer."""
+        """Return the remedies of all findings, ranked as they are shown to the user."""
         return ranked_remedies(self.findings, self.fitting)
 
 
 class RemedyCache(Protocol):
-    """A cache of search results, with a budget of its own for a miss."""
+    """A cache of remedy search results. On a miss, it supplies the budget for the search."""
 
     def cached_or_find(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults: ...
 
@@ -74,9 +75,9 @@ class RemedyCache(Protocol):
 def with_remedies(
     case: Case, findings: Sequence[Finding], budget: SearchBudget | RemedyCache | None
 ) -> RemedyResults:
-    """`findings` with what would help. Without a `budget`, nothing is tested or searched.
+    """Return the findings with remedies searched and tested; without a `budget`, return them untested.
 
-    A remedy is `proved` only if no stage still blocks after it. Otherwise it says what `remains`.
+    A remedy counts as proved only if nothing blocks the job afterwards. Otherwise it names what still blocks.
     """
     if budget is None or not case.level:
         return RemedyResults(list(findings), fitting=_remedy_kinds_to_fit_quota(findings))
@@ -135,7 +136,7 @@ class _RemedyTests:
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:
-        """Go on without the search `name` if it fails, or if the budget ends."""
+        """Suppress and record an error or an exhausted budget in the enclosed search."""
         try:
             with self._budget.catching_errors(name):
                 yield
@@ -143,7 +144,7 @@ class _RemedyTests:
             self._not_tried[name] = None
 
     def _with_wait_remedy(self) -> list[Finding]:
-        """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
+        """Return the findings with their separate "wait for jobs" remedies replaced by a single one."""
         case, findings = self._case, self._findings
         if findings and waiting_cannot_help(case, findings):
             return [each.without_wait_remedy() for each in findings]
@@ -165,18 +166,18 @@ class _RemedyTests:
         return findings
 
     def _waits_for_stuck_member(self) -> bool:
-        """Return True if its controller may delay a replacement, which a Trial would create at once."""
+        """Return True if the job lacks Pods while a member is stuck, which may delay their creation."""
         is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 
     def _with_quota_and_nodes_remedy(self, findings: list[Finding]) -> list[Finding]:
-        """Add a combined remedy if the job lacks quota, and no proposed raise is enough by itself.
+        """Add a remedy of more quota plus more nodes if no quota increase is enough by itself.
 
-        A raise whose test was cut off does not count as enough.
+        An increase whose test ran out of budget does not count as enough.
         """
         cause = next((each for each in findings if _lacks_quota_or_nodes(each)), None)
         raises = (
-            each for finding in findings for each in finding.remedies if _only_adds_enough_capacity(each)
+            each for finding in findings for each in finding.remedies if _is_sufficient_capacity_remedy(each)
         )
         if cause is None or any(each.proved or not self._not_tried for each in raises):
             return findings
@@ -190,7 +191,7 @@ class _RemedyTests:
         ]
 
     def _with_effects_and_rivals(self, remedies: Sequence[Remedy]) -> Iterator[Remedy]:
-        """Yield `remedies` with their side effects and rivals, whatever is left of the budget."""
+        """Yield the remedies with their side effects and competing jobs, even if the budget is spent."""
         case = self._case
         for remedy in remedies:
             with self._skip_search_on_failure(f"the effects of {remedy.kind}"):
@@ -218,8 +219,8 @@ class _RemedyTests:
     def _search_remedies(self) -> Iterator[Remedy]:
         """Yield the remedies that the searches at the scheduling stage find.
 
-        A job that cannot start is repaired for the cluster after the running jobs have ended. So it is not
-        made as small as the room that happens to be free.
+        If waiting cannot help, remedies are sized for the cluster after the running jobs have ended, so that
+        the job is not shrunk to the capacity that happens to be free now.
         """
         from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
@@ -277,8 +278,8 @@ def _lacks_quota_or_nodes(finding: Finding) -> bool:
     return finding.code in BEFORE_NODES_CODES and finding.needs_change
 
 
-def _only_adds_enough_capacity(remedy: Remedy) -> bool:
-    """Whether `remedy` only adds quota or nodes, stops no Pod, and no test speaks against it."""
+def _is_sufficient_capacity_remedy(remedy: Remedy) -> bool:
+    """Return True if the remedy only adds quota or nodes, evicts no Pod, and has failed no test."""
     is_harmless = _ADDING_KINDS.issuperset(remedy.kind.split("+")) and not remedy.evicts
     return is_harmless and bool(remedy.edits) and not remedy.remains
 
@@ -309,7 +310,7 @@ def _needs_remedy_search(finding: Finding) -> bool:
 
 
 def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
-    """Whether the job would start without something that only its own scheduler gives to it.
+    """Return True if the remedy would cost the job a resource that only its own scheduler provides.
 
     That is a part of a GPU in an annotation, or a resource that no node lists, which an extender may serve.
     """

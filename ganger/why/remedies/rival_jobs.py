@@ -32,8 +32,8 @@ from ganger.why.checks.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
     competitors_in_gang_queue,
-    job_of_asked_object,
     job_of_pod_or_entity,
+    job_of_queried_object,
     scheduling_order_key,
 )
 from ganger.why.counterfactuals.rivals import (
@@ -52,7 +52,7 @@ _MAX_TRIED_RIVALS: Final = 16
 
 
 class _Rival(NamedTuple):
-    """Another waiting job and its `demand`. It has no `entity` if the scheduler has not queued it yet."""
+    """A competing job and its resource demand. `entity` is None if the scheduler has not queued it."""
 
     job: Ref
     demand: Demand
@@ -61,7 +61,7 @@ class _Rival(NamedTuple):
 
 
 def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
-    """Return `remedy` with the jobs that can take the freed room first, or else with those it helps too."""
+    """Return the remedy with the jobs that could take the freed capacity first, or that also benefit."""
     if (after := _case_after_remedy(case, remedy)) is None:
         return remedy
     queue = competing_jobs_for(case, cause) or CompetingJobs()
@@ -115,7 +115,7 @@ def _requires_resubmit(remedy: Remedy) -> bool:
 
 
 def _frees_room_gradually(remedy: Remedy) -> bool:
-    """Return True if the room comes in parts, of which a smaller job can take the first."""
+    """Return True if the remedy frees capacity piece by piece, so a smaller job could take it first."""
     return (
         len(remedy.commands) > 1
         or sum(isinstance(e, DeleteObject) and e.kind == "Pod" for e in remedy.edits) > 1
@@ -123,7 +123,7 @@ def _frees_room_gradually(remedy: Remedy) -> bool:
 
 
 def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
-    """Return the Case after `remedy` without its victims. A job that is submitted again loses its Pods."""
+    """Return the Case with the remedy applied and its victims gone. A resubmitted job loses its Pods."""
     if (after := case.after_edits(remedy.edits)) is None:
         return None
     gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
@@ -157,9 +157,9 @@ def _rivals_taking_quota(
     is_strict = queued.queue.queueing_strategy == "StrictFIFO"
     if is_anew and is_strict and (behind_all := [*queue.ahead, *queue.behind]):
         return behind_all
-    settled = queued.predicted_cycles
+    settled = queued.predictions_for_all_workloads
     if is_anew or _frees_room_gradually(remedy):
-        settled = queued.predicted_cycles_of_others
+        settled = queued.predictions_without_workload
     elif queued.workload.key in settled.admitted:
         return (
             []
@@ -180,21 +180,21 @@ def _rivals_taking_quota(
 def _strict_fifo_rivals(queued: "QueuedWorkload") -> list[str]:
     """Return the Workloads of StrictFIFO queues that would get the quota, if this job did not.
 
-    Kueue tries these all the time. It has put this job aside, and takes it up again a moment after a change.
+    Kueue retries StrictFIFO queues constantly, but requeues this job only a moment after a change.
     """
     objects = queued.objects
     strict = {name for name, each in objects.cluster_queues.items() if each.queueing_strategy == "StrictFIFO"}
     return [
         key
-        for key, admission in (queued.predicted_cycles_of_others.admitted.items() if strict else ())
-        if admission.cluster_queue in strict and key not in queued.predicted_cycles.admitted
+        for key, admission in (queued.predictions_without_workload.admitted.items() if strict else ())
+        if admission.cluster_queue in strict and key not in queued.predictions_for_all_workloads.admitted
     ]
 
 
 def _rivals_admitted_by_kueue(
     case: Case, after: Case, remedy: Remedy, queue: CompetingJobs
 ) -> Iterator[_Rival]:
-    """Yield the Pods that Kueue would let in after `remedy`, also if this job is not Kueue's."""
+    """Yield the other jobs' Pod sets that Kueue would admit after the remedy, even for a non-Kueue job."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
     from ganger.domain.quota.cycles import run_until_settled
@@ -206,7 +206,7 @@ def _rivals_admitted_by_kueue(
     settled = (
         run_until_settled(queues.objects, queues.topology_room.fits)
         if queued is None
-        else queued.predicted_cycles
+        else queued.predictions_for_all_workloads
     )
     own = () if queued is None else [each.key for each in (queued.workload, *queued.waiting_siblings)]
     is_placed_by_kueue = any(key in settled.admitted for key in own)
@@ -233,8 +233,8 @@ def _rivals_admitted_by_kueue(
 
 
 def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
-    """Return the rivals in queue order. Later jobs count too, unless nodes are held for this job."""
-    state, own_entity, job = plan.trial.state, plan.entity, job_of_asked_object(case)
+    """Return the other pending jobs in queue order; later ones only if this job has no node hold."""
+    state, own_entity, job = plan.trial.state, plan.entity, job_of_queried_object(case)
     assert own_entity is not None
     waits = case.unit.entity if case.unit is not None and not _requires_resubmit(remedy) else None
     own_place = (-own_entity.priority + 1,) if waits is None else scheduling_order_key(case, waits)
@@ -252,7 +252,7 @@ def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> l
 
 
 def _rivals_taking_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
-    """Return the jobs that can take the room. A few with claims or affinity are tried on the copy."""
+    """Return the jobs that could take this job's nodes. A few with claims or affinity are simulated."""
     takers = set(rivalry.rivals_taking_room(Counter(each.demand for each in rivals)))
     entities = (each.entity for each in rivals if each.entity and each.demand in takers)
     unsure = islice((each for each in entities if _has_claims_or_affinity(plan, each)), _MAX_TRIED_RIVALS)
@@ -278,7 +278,7 @@ def _would_take_nodes(plan: PlannedJob, entity: Entity) -> bool:
 def _with_nodes_for_jobs_ahead(
     case: Case, plan: PlannedJob, rivalry: Rivalry, remedy: Remedy, ahead: Sequence[_Rival]
 ) -> Remedy:
-    """Return `remedy` with the number of nodes that serves the jobs ahead too, if the cluster has more."""
+    """Add to an "add nodes" remedy how many would also serve the jobs ahead, if below the cluster size."""
     state, cluster_size = plan.trial.state, len(case.state.node_records)
     if remedy.kind != "addNodes" or remedy.for_job is None or len(remedy.subjects) > 1:
         return remedy
@@ -294,7 +294,7 @@ def _with_nodes_for_jobs_ahead(
 
 
 def _jobs_also_helped(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str, ...]:
-    """Return the jobs that start on the copy after this job, and had no room without the remedy."""
+    """Return the other jobs that had no room before the remedy, and could start after this job with it."""
     before, after = CapacityBound(case.state), CapacityBound(plan.trial.state)
     helped = [
         each

@@ -18,16 +18,16 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
-from ganger.why.checks.competing_jobs import job_of_asked_object
+from ganger.why.checks.competing_jobs import job_of_queried_object
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.trial.setbacks import is_termination_overdue
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
-    """Return `remedy` with the work that other jobs lose; None if it ends an own or a protected Pod.
+    """Return the remedy with the work that other jobs would lose by it, or None to discard it.
 
-    The job's own preemptor is never stopped. No remedy deletes a job whose Pods are all terminating.
-    A test removes a deleted Pod at once, so it proves nothing if that Pod is stuck.
+    It is discarded if it stops this job's Pods, protected Pods or the job that preempted this one, or deletes
+    a job that is already terminating. It is marked unproved if it needs a stuck Pod to end.
     """
     ended = _pods_ended_by(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
@@ -42,7 +42,7 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     if not ended:
         return remedy
     by_job = _pods_by_job(case, stopped)
-    if job_of_asked_object(case) in by_job or any(
+    if job_of_queried_object(case) in by_job or any(
         case.cached(_protected_pods).must_keep_running(pods, are_idle=remedy.stops_no_work)
         for pods in _pods_by_job(case, ended).values()
     ):
@@ -70,7 +70,7 @@ def _protected_pods(case: Case) -> ProtectedPods:
 
 
 def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
-    """The Pods on nodes that are preempted, deleted or waited for."""
+    """Return the bound, unfinished Pods that the remedy preempts, deletes or waits for."""
     state, keys = case.state, list(remedy.evicts)
     for edit in remedy.edits:
         if not isinstance(edit, DeleteObject):
@@ -85,7 +85,7 @@ def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
 
 
 def _have_preempted_the_job(case: Case, pods: Sequence[Pod]) -> bool:
-    """Whether a preemption of the job names `pods` of one other job, their group or their owner."""
+    """Return True if these Pods of another job, their group or their owner preempted this job."""
     if not (named := case.cached(_possible_preemptor_names)):
         return False
     records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_group_of(case.state, pod)))]

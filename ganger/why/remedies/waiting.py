@@ -41,7 +41,7 @@ _IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as run
 def search_wait_remedy(
     case: Case, findings: Sequence[Finding], budget: SearchBudget
 ) -> tuple[WaitOutcome, Remedy | None]:
-    """Return whether waiting helps, and a remedy that names the jobs. Raises `BudgetExhausted`."""
+    """Return whether waiting helps, and a remedy naming the jobs to wait for. Raises `BudgetExhausted`."""
     if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
         return WaitOutcome.NOT_TESTED, None
     ending = (
@@ -100,7 +100,7 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
         (*for_nodes, *for_quota), is_enough, len(for_nodes) + len(for_quota), lambda _: for_nodes
     )
     if not jobs and findings[0].stage is not Stage.SCHEDULING:
-        jobs = minimal_subset(_all_ending_jobs(case), is_enough)
+        jobs = minimal_subset(_other_jobs_that_can_end(case), is_enough)
     return verify_wait_for(jobs) if jobs else None
 
 
@@ -111,8 +111,8 @@ def _search_jobs_freeing_nodes(search: JobSearch) -> Remedy | None:
     return found.changes[0] if found and found.changes else None
 
 
-def _all_ending_jobs(case: Case) -> list[Ref]:
-    """Return all jobs that can end, domain by domain: Kueue chooses a flavor and a domain by all of them."""
+def _other_jobs_that_can_end(case: Case) -> list[Ref]:
+    """Return the other running jobs that can end, sorted by topology domain, as Kueue places by domain."""
     queued, nodes = queued_workload(case), case.state.nodes
     levels = [each.required_topology for each in (queued.workload.pod_sets if queued else ())]
     level = next(filter(None, levels), "")

@@ -58,7 +58,7 @@ SUCCEEDED: Final = "Succeeded"
 
 
 class PodChange(NamedTuple):
-    """From this event on, `pod` is `PENDING`, `ON_NODE`, has `SUCCEEDED`, or has failed or is gone (None)."""
+    """A Pod's change of state: to `PENDING`, `ON_NODE`, `SUCCEEDED`, or None if it failed or is gone."""
 
     position: int
     at: int
@@ -68,12 +68,12 @@ class PodChange(NamedTuple):
 
 @dataclass
 class EventRun:
-    """Similar events that are shown as one. `settled` is the last one's position in the batch of `first`.
+    """Similar log events that are shown as one item of a job's history.
 
-    `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
-    `objects` has the object of each payload: a subject, and how many objects have had that name so far.
-    `spared` are the Pods that it has evicted, and whose eviction was then called off. `new_minimum` is set
-    if it gives the PodGroup of the story its first or another minCount.
+    `settled` is the position of the run's last event within its first batch. `found` has a scheduling
+    attempt's findings. `change` describes what happened to a read-only object. `objects` has each payload's
+    subject, and how many objects have had that name so far. `spared` has the Pods whose eviction was
+    cancelled. `new_minimum` is set if the events set or change the PodGroup's minCount.
     """
 
     first: StoredEvent
@@ -107,12 +107,12 @@ class EventRun:
 
     @property
     def is_cancelled_eviction(self) -> bool:
-        """Whether it has evictions, of which none was carried out."""
+        """Return True if the events are evictions that were all cancelled."""
         return bool(self.spared) and self.spared.issuperset(self.objects)
 
     @property
     def is_blocking_event(self) -> bool:
-        """Return True if something stopped the job from going on."""
+        """Return True if the events report that the job was blocked, such as a failed attempt."""
         match self.payloads[0]:
             case ev.GroupAttempted(outcome=outcome):
                 return outcome != "scheduled"
@@ -129,7 +129,7 @@ class EventRun:
 
     @property
     def refusal_reason(self) -> str:
-        """A scheduler's word for its refusal, such as `Unschedulable`; empty for other events."""
+        """Return the scheduler's reason, such as `Unschedulable`; empty for other kinds of event."""
         if isinstance(first := self.payloads[0], ev.GroupAttempted):
             return OUTCOME_LABELS.get(first.outcome, "")
         return first.reason if isinstance(first, ev.VerdictObserved) else ""
@@ -149,7 +149,7 @@ class EventRun:
 
     @property
     def is_bookkeeping(self) -> bool:
-        """Return True if the run adds nothing to the events around it."""
+        """Return True if the events are internal detail that the job's history need not show."""
         match first := self.payloads[0]:
             case ev.PodUpdated():
                 return not any(pod_phase_in(each) in ("Succeeded", "Failed") for each in self._pod_updates)
@@ -177,12 +177,12 @@ class EventRun:
 
     @property
     def is_described_by_count(self) -> bool:
-        """Whether its text counts objects, such as `3 Pods were created`, once there are several."""
-        return self.change is None and self._kind_and_type_suffix is not None
+        """Return True if several such events are summarized as a count, like `3 Pods were created`."""
+        return self.change is None and self._split_event_type_name is not None
 
     @property
     def is_routine(self) -> bool:
-        """Whether it comes with each start or end of a job, so that it needs no line of its own again."""
+        """Return True for events that accompany every start or end of a job, such as Pod creation."""
         is_of_parts = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted | ev.Added | ev.Deleted)
         return is_of_parts or self.lifecycle_change is LifecycleChange.RESUMED
 
@@ -208,7 +208,7 @@ class EventRun:
         return [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
 
     def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
-        """Summarize the events in one line. Events about an object that is not seen are only counted."""
+        """Summarize the events in one line; only as a count if the user may not see their objects."""
         first = self.payloads[0]
         about = {name for payload in self.payloads for name in ev.subjects_of_event(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
@@ -240,15 +240,15 @@ class EventRun:
         return f" (the same for {count_noun(pods - 1, 'other Pod')})" if pods > 1 else ""
 
     @property
-    def _kind_and_type_suffix(self) -> tuple[str, str] | None:
+    def _split_event_type_name(self) -> tuple[str, str] | None:
         name = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
         return next(((name.removesuffix(end), end) for end in _VERBS if name.endswith(end)), None)
 
     def _describe_count(self) -> str:
         """Return text such as `128 Pods were created`."""
-        if self._kind_and_type_suffix is None:
+        if self._split_event_type_name is None:
             return f"{count_noun(len(self.payloads), 'event')} of type {self.first.type}"
-        (kind, ending), count = self._kind_and_type_suffix, len(set(self.objects))
+        (kind, ending), count = self._split_event_type_name, len(set(self.objects))
         happened = "released" if self._is_release else _VERBS[ending]
         return f"{count_noun(count, kind)} {by_count(count, 'was', 'were')} {happened}"
 
@@ -283,7 +283,7 @@ class EventRun:
 
 
 def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[EventRun]:
-    """Group the `events` of the history of `subject` into runs, ordered by their first event."""
+    """Group an object's events into runs of similar events, ordered by their first event."""
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
     changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
     runs: list[EventRun] = []
@@ -379,7 +379,7 @@ def _pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChan
 def _source_and_result_keys(
     payload: ev.Payload, found: ev.GroupAttempted | None, change: ObservedChange | None
 ) -> tuple[Hashable, Hashable]:
-    """Return two keys: the source that repeats such an event (or None), and what a run must share."""
+    """Return two keys for merging repeated events: what emits the event (or None), and its result."""
     match payload:
         case ev.GroupAttempted() if found is not None:
             messages = (*(each.message for each in found.groups), *(each.message for each in found.shapes))
@@ -409,7 +409,7 @@ def _describe_attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subjec
 
 
 class Generations:
-    """Numbers the generations of Pods from 0. A Pod created after another was lost is of the next."""
+    """Numbers a job's Pod generations from 0. A Pod created after one was lost is in the next."""
 
     def __init__(self) -> None:
         self._of_pods: dict[str, int] = {}
@@ -417,7 +417,7 @@ class Generations:
         self._next = self._newest = 0
 
     def generation_of(self, payload: ev.Payload) -> int:
-        """The generation of the Pod that `payload` is about, or else the newest. Needs events in order."""
+        """Return the generation of the event's Pod, or the newest if it has none. Call in log order."""
         if isinstance(payload, ev.PodAdded):
             self._newest = self._of_pods[f"Pod/{payload.key}"] = self._next
         pod = next((each for each in ev.subjects_of_event(payload) if each.startswith("Pod/")), None)

@@ -27,7 +27,7 @@ class ExcerptBound(NamedTuple):
 
     @classmethod
     def from_text(cls, text: str | None, at: int | None) -> "ExcerptBound | None":
-        """Return the bound for the moment `text`, which is at the time `at`; None if either is None."""
+        """Build a bound at the time `at`; a numeric `text` is its log position. None if either is None."""
         if text is None or at is None:
             return None
         return cls(at, int(text) if text.isdecimal() else None)
@@ -35,9 +35,9 @@ class ExcerptBound(NamedTuple):
 
 @dataclass(frozen=True)
 class Excerpt:
-    """The history of `ref` from `since` up to `until`. That of a job has the events of all its objects.
+    """A time range of the history of one object, or of a job with all its objects.
 
-    With a `uid`, it has only the life of that object.
+    `uid` selects one of several objects that have had the same name.
     """
 
     cluster: Cluster
@@ -48,7 +48,7 @@ class Excerpt:
 
     @cached_property
     def subjects(self) -> list[str]:
-        """Return the subjects whose events belong to it; none if the log never had `ref`."""
+        """Return the objects whose events the excerpt includes; empty if the log never had its object."""
         self.cluster.refresh_if_empty()
         if find_kind(self.ref.kind) is None:
             from ganger.why.story.job_subjects import subjects_of_job
@@ -58,7 +58,7 @@ class Excerpt:
 
     @cached_property
     def object_lifetimes(self) -> list[ObjectLife]:
-        """The events up to `until`, split by each object that has had this name, with those of its groups."""
+        """Return the events up to the excerpt's end, split by uid. Events of child groups are included."""
         events = self._events_of_any_uid(0, self.last_position)
         if self.ref.kind == COMPOSITE_POD_GROUP.name:
             events = iter(
@@ -76,7 +76,7 @@ class Excerpt:
         ]
 
     def require_existing(self) -> Self:
-        """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
+        """Return self, or raise NotFound if the log never had an object with this name and uid."""
         if self.subjects and self.uid is not None and not self.object_lifetimes:
             uids = [f'"{each.uid}"' for each in replace(self, uid=None).object_lifetimes if each.uid]
             had = f"it has had {first_few(uids[::-1])}" if uids else "the log has no uid of it"
@@ -92,7 +92,7 @@ class Excerpt:
     def events(
         self, *, after: int = 0, before: int | None = None, limit: int | None = None
     ) -> Iterator[StoredEvent]:
-        """Yield the events between two positions, oldest first. The caller needs only `limit`."""
+        """Yield the events between two log positions, oldest first. `limit` is only a hint."""
         after = max(after, self.position_before_start)
         last = self.last_position if before is None else max(min(self.last_position, before - 1), 0)
         if self.uid is None:
@@ -110,20 +110,20 @@ class Excerpt:
         return (found[position] for position in sorted(found) if position > after)
 
     def recording_gaps(self) -> list[HistoryEntry]:
-        """Return the periods in which the recorder did not watch. Each is at the position where it began."""
+        """Return an entry for each period in which the recorder was not watching, placed at its start."""
         if self.cluster.state.observed is None or not self.subjects:
             return []
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
         return list(recording_gap_entries(self.cluster, self.subjects[0], since, until))
 
     def history_entries(self) -> Iterator[HistoryEntry]:
-        """Yield the events and gaps in words, oldest first."""
+        """Yield a readable entry for each event and each recording gap, oldest first."""
         own = to_history_entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
         return heapq.merge(own, self.recording_gaps(), key=lambda entry: entry.position)
 
     @cached_property
     def end_time(self) -> int:
-        """The time at which the excerpt ends: `until`, or that of the last event, so no clock is read."""
+        """Return the requested end time, or else that of the log's last event. No clock is read."""
         return self.cluster.log.head().at if self.until is None else self.until.at
 
     @cached_property

@@ -78,7 +78,10 @@ def build_story_item(
 def _describe_waits_without_refusal(
     waits: list[UnrefusedWait], past: PastJob, audience: Audience
 ) -> tuple[list[str], list[Finding]]:
-    """Return a clause for each cause of `waits`, and the findings of the last wait or else of the longest."""
+    """Describe waits in which nothing rejected the job: one clause per cause.
+
+    Also returns the findings of the final wait, or else of the longest.
+    """
     by_cause: dict[str, list[tuple[UnrefusedWait, list[Finding]]]] = {}
     findings: list[Finding] = []
     for number, wait in enumerate(waits):
@@ -114,7 +117,7 @@ def _describe_waits_without_refusal(
 
 
 def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audience: Audience) -> str:
-    """Describe how often or how long `runs` went on; `merged` is all of them as one."""
+    """Return a suffix on how often or how long events repeated, such as ` (in 3 rounds over 2m5s)`."""
     length = merged.last.at - merged.first.at
     if merged.is_described_by_count and len(set(merged.objects)) > 1:
         spans = [f"in {rounds} rounds"] * (rounds > 1)
@@ -155,7 +158,7 @@ def _join_clauses(words: str, clauses: list[str]) -> str:
 
 
 def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
-    """Yield what ended `wait`, if it has ended. A start has the changes after the last rejection."""
+    """Yield a phrase on what ended the wait; for a start, with the changes since the last rejection."""
     if wait.end is None:
         return
     refused = max(run.last for run in wait.runs).position

@@ -8,7 +8,10 @@ from ganger.why.story.excerpt import Excerpt
 
 
 def job_wait_chart_data(excerpt: Excerpt, possible: TimeWindow) -> GangTimeline:
-    """Return a job's attempts until it last got nodes, was deleted, or the log ends. Raises NotFound."""
+    """Return chart data on a job's scheduling attempts until its last start, deletion or the log's end.
+
+    Raises NotFound.
+    """
     log, events = excerpt.cluster.log, list(excerpt.require_existing().events())
     attempts, created = list(scheduling_attempts_in(events)), possible.clamp(events[0].at)
     (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)

@@ -27,7 +27,7 @@ _NAME_PREFIX_LENGTH: Final = 40
 
 
 class _OwnedObject(NamedTuple):
-    """An object, the subjects of what owns it, and that of its group if it is a Pod."""
+    """An object with its owners and, for a Pod, its PodGroup, each as `Kind/namespace/name`."""
 
     subject: str
     owners: frozenset[str]
@@ -48,9 +48,9 @@ def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
 
 
 def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
-    """The job `kind/name` that has made the Pod or group `child`; `child` itself if it names no such owner.
+    """Return the job `kind/name` if the log shows that it owns this Pod or group; else return `child`.
 
-    It is for a job whose object was never read, and whose Pods are gone.
+    This finds a job whose own object was never recorded, and whose Pods are gone.
     """
     for stored in cluster.log.history(child.subject):
         if stored.type == f"{child.kind}Added":
@@ -101,7 +101,7 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
 
 
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
-    """Return the owners' subjects, and `job` if labels or names lead to it past unread objects."""
+    """Return an object's owners, plus `job` if its labels or names point to that job as indirect owner."""
     maker = OwnerMetadata.from_metadata(metadata)
     named = (
         [log_subject_of_job(job)] if job.name in maker.candidate_job_names(normalize_kind(job.kind)) else []

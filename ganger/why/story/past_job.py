@@ -28,7 +28,7 @@ _RIVAL_FINDERS: Final = {Stage.QUEUE: rivals_in_kueue, Stage.SCHEDULING: rivals_
 
 
 class PastJob:
-    """The job of an excerpt at past moments. One State moves forward through them."""
+    """Looks up what blocked a job at past log positions, by replaying one State forward."""
 
     def __init__(self, excerpt: Excerpt) -> None:
         self.excerpt, cluster = excerpt, excerpt.cluster
@@ -63,7 +63,7 @@ class PastJob:
         return self._steps[events[0].position]
 
     def case_at(self, position: int) -> Case | None:
-        """Return the Case at `position`; None if pruned or absent. The next call changes its State.
+        """Return the job's Case at a log position; None if pruned or absent. Valid until the next call.
 
         For a PodGroup that does not exist yet, it is the case of a Pod that waits for it.
         """
@@ -94,7 +94,7 @@ class PastJob:
         )
 
     def cause_of(self, run: EventRun) -> Finding | None:
-        """Return what blocks the job at `run`. A blocking cause is reused for runs that are alike."""
+        """Return the finding that blocked the job at these events. It is cached for similar events."""
         cause = self._causes.get(run.similarity_key)
         if not (cause and cause.needs_change) and len(self._moments) < MAX_MOMENTS:
             cause = self._causes[run.similarity_key] = self.cause_at(run.settled)
@@ -106,9 +106,9 @@ class PastJob:
         return self.findings_at(max(position, self.first_state) if is_retained else position)
 
     def middle_position(self, wait: UnrefusedWait) -> int:
-        """Return the position in the middle of `wait`, or the last one if it goes on.
+        """Return the log position halfway through a wait, or the last position if it has not ended.
 
-        The history of a Pod lacks the other members, which can be created just after it.
+        The start of the wait would mislead: the other Pods of a gang may be created just after it.
         """
         if wait.end is None:
             return self.excerpt.last_position
@@ -116,7 +116,7 @@ class PastJob:
         return min(max(middle, wait.since.position), wait.end.position - 1)
 
     def findings_of_step(self, step: StoryStep) -> list[Finding]:
-        """Return the findings at the step's beginning, or soon after: a program's report can lag."""
+        """Return the findings at the step's start, or soon after, since status reports can lag."""
         for run in step.runs[:3]:
             cause = first_blocking_finding(found := self.findings_at(run.settled))
             if cause and (cause.code, cause.resource) == step.key:
@@ -126,7 +126,7 @@ class PastJob:
         )
 
     def may_have_begun_earlier(self, wait: StoryStep) -> bool:
-        """Whether `wait` may have begun before the log or the excerpt does."""
+        """Return True if the wait may have begun before the start of the log or of the excerpt."""
         first = wait.runs[0].payloads[0]
         is_continued = isinstance(first, ev.GroupAttempted) and first.number > 1
         is_first = any(steps[0] is wait for _, steps in self._steps.values() if steps)

@@ -38,7 +38,7 @@ _MAX_OWNERS: Final = 5_000
 
 
 class RoomChange(NamedTuple):
-    """Something that may have ended a wait: `subject` did `what`. The largest `amount` is named."""
+    """An event that may have ended a wait, such as a job freeing capacity. `amount` ranks them."""
 
     position: int
     at: int
@@ -49,10 +49,10 @@ class RoomChange(NamedTuple):
 
 @dataclass
 class _CapacityUse:
-    """A Pod or a Workload of `job` has an `amount` of the room at a `place`, `since` a time until its `end`.
+    """A period in which another job's Pod or Workload used capacity on a node or in a queue.
 
-    It `is_later` if it was created after the job that waits, and got the room during the wait. `uid`
-    distinguishes gangs or single Pods that have had one name.
+    `is_later` means that it was created after the waiting job, yet got the capacity during the wait. `uid`
+    distinguishes gangs or single Pods of the same name.
     """
 
     job: str
@@ -67,9 +67,10 @@ class _CapacityUse:
 
 @dataclass
 class Rivals:
-    """The jobs that had the room in some waits. Either there are no others, or it `is_cut_off`.
+    """The other jobs that used the capacity for which a job waited.
 
-    `lengths` says for how many microseconds each had some of the room, and `amounts` how much that was.
+    `lengths` has the microseconds of use per job, and `amounts` how much it used. `is_cut_off` means that
+    there may be more jobs.
     """
 
     lengths: dict[str, int] = field(default_factory=dict)
@@ -116,9 +117,9 @@ class Rivals:
 
 
 def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
-    """Return the jobs that used the job's nodes from the time `since` to a position and its time.
+    """Return the other jobs that used the nodes a job waited for. This advances the State of `case`.
 
-    This advances the State of `case`.
+    `since` is a time, and `until` a log position with its time.
     """
     state, cluster = case.state, case.cluster
     first = _contended_resource_and_nodes(case)
@@ -168,7 +169,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
 def _uses_by_owner(
     cluster: Cluster, uses: list[_CapacityUse], manifests: dict[str, int], own_manifest: int
 ) -> tuple[list[_CapacityUse], bool]:
-    """Return the `uses` of other jobs under the names of their owners, and whether some are left out."""
+    """Return other jobs' capacity uses, attributed to their owners, and whether the list was truncated."""
     every = list(dict.fromkeys(each.job for each in uses))
     jobs = every[:_MAX_OWNERS]
     found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
@@ -191,7 +192,7 @@ def _contended_resource_and_nodes(case: Case) -> Contention | None:
 
 
 def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
-    """Return the jobs with quota of its cohort. Only a job of its own ClusterQueue can overtake it."""
+    """Return the jobs that used the cohort's quota during a wait. Only same-queue jobs overtake."""
     if (queued := queued_workload(case)) is None:
         return Rivals()
     workload, objects = queued.workload, kueue_reading(case.state).objects
@@ -239,7 +240,7 @@ def _admitting_cluster_queue(workload: Any) -> str:
 
 
 def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str) -> Rivals:
-    """Return the rivals for `uses`, which are in the order of their beginnings. All end by `end`."""
+    """Sum capacity uses, sorted by start, into Rivals. A use that has not ended counts until `end`."""
     by_job: dict[str, list[_CapacityUse]] = {}
     for each in uses:
         by_job.setdefault(each.job, []).append(each)
@@ -256,7 +257,7 @@ def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str) -> R
 
 
 def _covered_duration(uses: Sequence[_CapacityUse], end: int) -> int:
-    """Return for how long at least one of `uses` lasted."""
+    """Return the total length of the periods of use, counting overlaps once."""
     length = reached = 0
     for each in uses:
         until = end if each.end is None else each.end[1]

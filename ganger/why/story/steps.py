@@ -43,7 +43,7 @@ class CauseFinder(Protocol):
 
 
 class UnrefusedWait(NamedTuple):
-    """A wait without a rejection, `since` an event until another one. It `is_last` if no progress follows."""
+    """A period in which a job waited although nothing rejected it. `is_last`: no progress follows."""
 
     since: StoredEvent
     end: StoredEvent | None
@@ -52,9 +52,10 @@ class UnrefusedWait(NamedTuple):
 
 @dataclass(eq=False)
 class StoryStep:
-    """One item of a job's history: `runs` of events that are shown as one, and its `repeats`.
+    """One item of a job's history: events that are shown as one, and their later repetitions.
 
-    Only a wait has a `stage`, an `end`, and the words for its `ending`. Other steps can have `unrefused`.
+    `stage`, `end` and `ending` are set only for a wait. `unrefused` has the waits without a rejection that
+    follow any other step.
     """
 
     key: Hashable
@@ -71,7 +72,7 @@ class StoryStep:
 
     @property
     def main_run(self) -> EventRun:
-        """The run whose words stand for all: those of a scheduler or a queue, if there are any."""
+        """Return the run that represents the step: a scheduler's or queue's refusal, else the first."""
         return next((run for run in self.runs if run.is_scheduler_or_queue_refusal), self.runs[0])
 
     @property
@@ -83,9 +84,9 @@ class StoryStep:
 def build_steps(
     runs: Sequence[EventRun], causes: CauseFinder, deletion: StoredEvent | None, *, is_cut: bool
 ) -> list[StoryStep]:
-    """Return the steps of one life of a job, a group or a Pod, oldest first.
+    """Return the history steps of one job, group or Pod, from its creation on.
 
-    `deletion` ends the life. The runs may stop in the middle of a batch if the life `is_cut`.
+    `deletion` is the event that deleted it. `is_cut` means that the events may stop in the middle of a batch.
     """
     maker, has_ended = _StepMaker(causes), False
     for run, following in zip_longest(runs, runs[1:]):
@@ -99,7 +100,7 @@ def build_steps(
 
 
 class _StepMaker:
-    """Builds steps from runs, which it gets in order. `_wait` is the wait that has not ended."""
+    """Builds a job's history steps from event runs in log order. `_wait` is the wait still open."""
 
     def __init__(self, causes: CauseFinder) -> None:
         self.steps: list[StoryStep] = []
@@ -120,7 +121,7 @@ class _StepMaker:
         if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
             return
         before = next((step for step in reversed(steps) if step.stage is None), None)
-        if before is not None and _only_executes_previous_step(before, run):
+        if before is not None and _is_effect_of_previous_step(before, run):
             return
         if steps and _is_announced_by_previous_step(steps[-1], run):
             announcement = steps.pop()
@@ -143,7 +144,7 @@ class _StepMaker:
             self._wait.end, self._wait.ending, self._wait = end, ending, None
 
     def record_unrefused_wait(self, run: EventRun, following: EventRun | None) -> None:
-        """Note an unrefused wait if the job lacks nodes or Pods, and nothing refuses it until `following`."""
+        """Record a wait between two event runs if the job lacks nodes or Pods, yet nothing rejects it."""
         is_last = following is None or (following.deletes_or_ends_objects and not run.deletes_or_ends_objects)
         is_long = following is not None and following.first.at - run.last.at >= PAUSE_US
         if not ((self._pending or self._is_empty_group) and (is_last or is_long) and self.steps):
@@ -169,7 +170,12 @@ class _StepMaker:
     def _add_rejection(self, run: EventRun, cause: Finding | None) -> None:
         steps, wait = self.steps, self._wait
         key = run.similarity_key if cause is None else (cause.code, cause.resource)
-        if wait is not None and cause is not None and wait.key != key and _began_just_before(wait, run):
+        if (
+            wait is not None
+            and cause is not None
+            and wait.key != key
+            and _wait_began_just_before_run(wait, run)
+        ):
             steps.remove(wait)  # programs take a moment to agree on the cause
             wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first_event else None
         if wait is not None and cause is not None and wait.key == wait.runs[0].similarity_key:
@@ -188,8 +194,8 @@ _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING
 """The events after which a refused gang may not be tried any more, and the causes for that."""
 
 
-def _only_executes_previous_step(before: StoryStep, run: EventRun) -> bool:
-    """Whether `run` only carries out the admission or the eviction `before` it."""
+def _is_effect_of_previous_step(before: StoryStep, run: EventRun) -> bool:
+    """Return True if the events merely carry out the previous step's admission or eviction."""
     main = before.main_run
     if main.lifecycle_change is not LifecycleChange.EVICTED:
         return (
@@ -203,20 +209,20 @@ def _only_executes_previous_step(before: StoryStep, run: EventRun) -> bool:
 
 
 def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:
-    """Return True if `before` only announces the eviction or success that `run` reports better."""
+    """Return True if the previous step is just an early sign of the eviction or success in `run`."""
     if run.lifecycle_change is LifecycleChange.EVICTED:
-        return before.stage is not None and _began_just_before(before, run)
+        return before.stage is not None and _wait_began_just_before_run(before, run)
     has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
     return run.lifecycle_change is LifecycleChange.ENDED and not run.is_blocking_event and has_succeeded
 
 
-def _began_just_before(wait: StoryStep, run: EventRun) -> bool:
-    """Whether another program began `wait` just before `run`. An attempt of ganger is never left out."""
+def _wait_began_just_before_run(wait: StoryStep, run: EventRun) -> bool:
+    """Return True if the wait began under a second before `run`, and has no attempt by ganger."""
     return run.first.at - wait.first_event.at < SECOND and not wait.attempt_count
 
 
 def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> str | None:
-    """Return how `run` ends a wait at `stage`; None if the wait goes on."""
+    """Return text on how these events end a wait, such as `it started`; None if the wait goes on."""
     is_early = stage in (Stage.CONTROLLER, Stage.QUEUE)
     match run.payloads[0]:
         case ev.GroupAttempted(outcome=outcome):

@@ -38,10 +38,10 @@ def build_story_page(
     sees: Callable[[str], bool] = always_visible,
     on_rivals: Callable[[Rivals], None] = lambda _: None,
 ) -> StoryPage:
-    """Return up to `limit` items between two positions; with `types` only those.
+    """Return one page of a job's summarized history, optionally filtered by event type.
 
-    Steps are made of all that the excerpt has of a life, so an item is the same on whichever page it is.
-    `on_rivals` gets those of each wait, also the ones that the reader does not see.
+    Items are built from the whole excerpt, so paging does not change them. The callback `on_rivals` gets the
+    competing jobs of each wait, including those hidden from the user.
     """
     past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
     every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
@@ -72,7 +72,7 @@ def build_story_page(
 
 
 def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
-    """Yield the last gap of the record, after one item for all earlier ones."""
+    """Yield one story item for all earlier recording gaps together, then one for the last gap."""
     gaps, lives = past.excerpt.recording_gaps(), past.excerpt.object_lifetimes
     if gaps and lives:
         runs, steps = past.runs_and_steps_of(lives[-1], past.excerpt.position_before_start)

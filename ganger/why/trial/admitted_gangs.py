@@ -72,7 +72,7 @@ def assume_basic_policy(trial: Trial, group: Group) -> Trial:
 
 
 def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
-    """Return how many Pods a `group` that has none is to have, and their priority."""
+    """Return the Pod count and priority that a group will have once its Pods are created."""
     spec = cluster.manifest_at(group.manifest)["spec"]
     sets = spec.get("podSets") or ()
     if not sets:
@@ -93,7 +93,7 @@ def unplannable_group_reason(cluster: Cluster, state: State, group: Group) -> st
 def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
     """Return why sets of Pods cannot be made in memory; empty if they can.
 
-    Each comes after the name of its field, and has a `number`, `labels` and a `spec`.
+    Each item is a pair: a field path, and a Pod set with the keys `number`, `labels` and `spec`.
     """
     for field, pods in sets:
         if fault := next(_pod_set_errors(pods), None):
@@ -109,7 +109,7 @@ def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> st
 
 
 def unjudged_volume_clauses(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
-    """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
+    """Yield a clause for each ephemeral volume that is left out when the group's Pods are simulated."""
     for pods in _planned_pod_sets(cluster, state, group):
         for name, why in PlannedClaims(
             Trial(cluster, state, 0), group.namespace, pods["spec"]
@@ -128,7 +128,7 @@ def _is_without_pods(state: State, group: Group) -> bool:
 
 
 def _pod_set_errors(pods: Mapping[str, Any]) -> Iterator[str]:
-    """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
+    """Yield a Pod set's validation errors. The API server does not check templates in custom resources."""
     if pods["number"] < 0:
         yield str(faults.below_minimum("count", pods["number"], 0))
     try:

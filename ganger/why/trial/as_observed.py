@@ -20,10 +20,10 @@ from ganger.why.trial.trial import Trial
 def observed_events_for(
     trial: Trial, objects: Iterable[Mapping[str, Any]], existing_jobs: Iterable[Mapping[str, Any]] = ()
 ) -> list[ev.Payload]:
-    """The events for `objects` on `trial`, which does not change. `existing_jobs` are jobs that it has
-    already.
+    """Return the events that a recorder would write on seeing these objects. The Trial is not changed.
 
-    Raises BadRequest for an object that a recorder would not understand.
+    `existing_jobs` are manifests of jobs that already exist, and yield no events. Raises BadRequest for an
+    invalid object.
     """
     state = trial.state
     observer = Observer(schedules=lambda: state.schedules, readers=lambda: readers_in(state))
@@ -46,7 +46,7 @@ def observed_events_for(
 
 
 def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
-    """Turn the event into an update if `state` has the object, which the observer takes as new."""
+    """Turn an "added" event into an "updated" event if the Pod or group already exists."""
     if isinstance(payload, ev.PodAdded) and payload.key in state.pods:
         return ev.PodUpdated(key=payload.key, group=payload.group, object=payload.object)
     if not isinstance(payload, ev.Added | ev.Updated) or not isinstance(payload.object, Raw):
@@ -61,7 +61,7 @@ def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
 
 
 def _gang_priority_updates(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
-    """Yield updates that give a foreign gang without Pods the priority of its highest new Pod."""
+    """Yield events that give another system's empty gang the highest priority among its new Pods."""
     state, highest = trial.state, dict[str, int]()
     made = {each.key for each in payloads if isinstance(each, ev.PodGroupAdded)}
     for each in payloads:

@@ -33,10 +33,10 @@ _READ_AHEAD_SIZE: Final = 200
 
 
 class DryRunDecision(NamedTuple):
-    """The decision of ganger on `before`; `after` is the State in which it is known.
+    """The result of a scheduling dry run, with the State before and after it.
 
-    `judged` names the fields of another system that it has followed. `rule` is one of that system, in words,
-    by which it refuses.
+    `judged` names the Volcano or KAI fields that were taken into account. `rule` describes the rule of that
+    system which caused a refusal.
     """
 
     before: State
@@ -52,7 +52,7 @@ class DryRunDecision(NamedTuple):
 
     @property
     def as_recorded_attempt(self) -> RecordedAttempt:
-        """The decision as if it stood in the log."""
+        """Return the decision as a RecordedAttempt, as if it had been read from the log."""
         position = self.after.position
         return RecordedAttempt(position, self.decision.attempt, position, self.decision.attempt)
 
@@ -64,7 +64,7 @@ class DryRunDecision(NamedTuple):
 
     @property
     def awaited_claim_text(self) -> str | None:
-        """Describe what a Pod waits for, if its scheduler has already chosen its volumes or devices."""
+        """Return `POD waits for …` if a placed Pod still waits for volumes or devices; else None."""
         for place in self.decision.bindings:
             pod = replace(self.before.pods[place.pod], node=place.node)
             found = find_binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
@@ -74,11 +74,11 @@ class DryRunDecision(NamedTuple):
 
 
 class SharedStateCopy:
-    """One copy of `state` on which the refusals of many entities are assumed.
+    """A State copy shared by the dry runs of many jobs, to avoid one copy per job.
 
-    A refusal takes no room, so it changes nothing for the next one. `computed` is for
-    `Case.cached_for_all_jobs`. With `for_headlines`, findings that cannot be a job's headline may be left
-    out.
+    Recording a refusal uses no capacity, so it does not affect the next job. `computed` is the cache of
+    `Case.cached_for_all_jobs`. With `for_headlines`, checks may skip findings that cannot be a job's
+    headline.
     """
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
@@ -91,8 +91,8 @@ class SharedStateCopy:
     def is_copy_of(self, state: State) -> bool:
         return state is self._state
 
-    def can_assume_refusal(self, state: State, entity: Entity) -> bool:
-        """Whether it is a copy of `state` on which `entity` was not refused yet."""
+    def can_record_refusal(self, state: State, entity: Entity) -> bool:
+        """Return True if this is a copy of `state` with no refusal of the entity recorded on it yet."""
         return (
             self.is_copy_of(state)
             and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
@@ -100,11 +100,11 @@ class SharedStateCopy:
 
 
 class DryRunScheduler:
-    """Decides about one Pod or group without effect, at the time `now` or before.
+    """Computes ganger's scheduling decision for one Pod or group, now or in the past, changing nothing.
 
-    With `admitted` it is taken as admitted by the system that queues it. With `single` its Pods need not wait
-    for each other. `made` has the manifests of a State that is a copy. `shared` is for questions about many
-    jobs: with it, neither a copy nor a past State is made for a refusal.
+    `admitted=True` assumes that its queue has admitted it. `single=True` drops the gang requirement. `made`
+    has the manifests that exist only on a State copy. Pass `shared` when checking many jobs: a refusal then
+    needs neither a new copy nor a past State.
     """
 
     def __init__(
@@ -128,14 +128,14 @@ class DryRunScheduler:
         self._opinion: tuple[State, DryRunDecision | None] | None = None
 
     def decision_on(self, state: State) -> DryRunDecision | None:
-        """Return what ganger would decide in `state`; None if nothing waits there, or it is incomplete."""
+        """Return ganger's decision on `state`; None if the Pod or group is not pending, or is gated."""
         if self._opinion is None or self._opinion[0] is not state:
             self._opinion = state, self._decide(state)
         return self._opinion[1]
 
     @property
     def last_decision(self) -> DryRunDecision | None:
-        """The latest decision. After `confirms_refusal` has returned True, it is that refusal."""
+        """Return the latest decision. After `confirms_refusal` returned True, that is the refusal."""
         return None if self._opinion is None else self._opinion[1]
 
     def _decide(self, state: State) -> DryRunDecision | None:
@@ -180,7 +180,7 @@ class DryRunScheduler:
         shared = self.shared
         trial = (
             shared.trial
-            if shared and shared.can_assume_refusal(state, entity)
+            if shared and shared.can_record_refusal(state, entity)
             else Trial(self.cluster, state, now)
         )
         attempted = trial.apply_events([decision.attempt])  # alone: no Pod is evicted
@@ -189,10 +189,10 @@ class DryRunScheduler:
     def confirms_refusal(
         self, state: State, refusal: SchedulerRefusal, *, listed: bool = False
     ) -> bool | None:
-        """Return True if ganger also refuses a Pod of the subject, on the cluster as at `refusal`.
+        """Return True if ganger, too, would have refused a Pod when the cluster's scheduler did.
 
-        `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
-        With `listed` the refusal may be older than its position.
+        None if the Pod or group was not pending then, or that moment was pruned without a logged decision.
+        `state` is the current State. `listed` means that the refusal may be older than its log position.
         """
         sources = "" if state.observed is None else state.observed.source
         has_history = bool({"watch", "audit"} & set(sources.split()))
@@ -212,13 +212,15 @@ class DryRunScheduler:
         if answer is None and refusal.position < self.cluster.log.position_before_start():
             return self._last_advice_refuses(state)
         return (
-            answer or any(self._may_be_tried(then) and self._refuses_any_pod(then) for then in seen) or answer
+            answer
+            or any(self._scheduler_would_try_job(then) and self._refuses_any_pod(then) for then in seen)
+            or answer
         )
 
     def _refuses_near_recorded_time(self, state: State, refusal: SchedulerRefusal) -> bool:
-        """Whether ganger refuses all its present members on a State near `refusal`.
+        """Return True if ganger refuses the job, with all its current Pods, at about the refusal's time.
 
-        A recorder which catches up gives advice only at the end. Room can have become free by then.
+        A recorder that is catching up logs its own decision only at the end, when capacity may be free again.
         """
         entity = self._entity_in(state)
         if entity is None:
@@ -230,7 +232,7 @@ class DryRunScheduler:
         )
 
     def _last_advice_refuses(self, state: State) -> bool | None:
-        """Return True if ganger's last logged decision refuses the subject. A prune preserves that one."""
+        """Return whether ganger's last logged decision, which survives pruning, agrees with the refusal."""
         entity = self._entity_in(state)
         if entity is None or self.admitted or self.single:  # advice is not on such a changed State
             return None
@@ -239,8 +241,8 @@ class DryRunScheduler:
             return None
         return advice.agreement == AGREES
 
-    def _may_be_tried(self, state: State) -> bool:
-        """Return True if the subject may be tried in `state`. kube-scheduler skips incomplete gangs."""
+    def _scheduler_would_try_job(self, state: State) -> bool:
+        """Return False for a gated native gang, which kube-scheduler does not try to schedule."""
         entity, group = self._entity_in(state), self._group_in(state)
         return entity is None or entity.gate is None or group is None or group.foreign
 
@@ -251,7 +253,7 @@ class DryRunScheduler:
         return None if self._entity_in(state) is None else True  # it lacks members
 
     def _states_at_refusal(self, state: State, refusal: SchedulerRefusal) -> Iterator[State]:
-        """The States that the scheduler may have seen, the likeliest first.
+        """Yield the States that the cluster's scheduler may have seen when it refused, likeliest first.
 
         It writes its verdict a moment after it has decided, and what it decides about others at the same
         time can come later still. So other States within that second count, too. Its verdicts on the
@@ -281,7 +283,7 @@ class DryRunScheduler:
             yield cluster.state_at(first_verdict_position(cluster, subject, refusal.position))
 
     def _without_later_nodes(self, state: State, refusal: SchedulerRefusal) -> State:
-        """Return `state` without the nodes created after `refusal`: a list shows only a later moment."""
+        """Approximate the State at the refusal from a later snapshot, by removing newer nodes."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
         return Trial(self.cluster, state, 0, self.made).apply_events(gone).state
@@ -292,7 +294,7 @@ class DryRunScheduler:
 
     def _group_in(self, state: State) -> Group | None:
         record = record_of(state, *self.subject.split("/", 1))
-        return own_or_pod_group(state, record) if isinstance(record, Pod | Group) else None
+        return group_of_record(state, record) if isinstance(record, Pod | Group) else None
 
 
 def queue_entity_of(state: State, record: Pod | Group) -> Entity | None:
@@ -302,8 +304,8 @@ def queue_entity_of(state: State, record: Pod | Group) -> Entity | None:
     return None if record.node is not None or record.terminal else state.entity_of(record)
 
 
-def own_or_pod_group(state: State, record: Pod | Group) -> Group | None:
-    """The group that `record` is or is in; None if that is not there."""
+def group_of_record(state: State, record: Pod | Group) -> Group | None:
+    """Return a Group unchanged, or a Pod's PodGroup; None if the Pod has none or it does not exist."""
     if isinstance(record, Group):
         return record
     return None if record.group is None else state.groups.get(record.group)

@@ -47,10 +47,10 @@ _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 
 
 def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
-    """Make an edit on `batch` like a request of a user. Raises a Refused if it is not admitted.
+    """Apply an edit to the batch like a user's API request. Raises Refused if admission rejects it.
 
-    Returns edits that do the same without a Rewrite. With `at_once`, what is deleted waits for no grace
-    period and no finalizer.
+    Returns equivalent edits that have finished manifests instead of rewrite callbacks. With `at_once`,
+    deletions ignore grace periods and finalizers.
     """
     match edit:
         case PutObject(manifest):
@@ -112,7 +112,7 @@ def read_only_kind_of_edit(edit: Edit, readers: ReadersByKind) -> ReadKind | Non
 
 
 def ref_from_manifest(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
-    """The object that `manifest` means. Raises BadRequest if it has no name."""
+    """Return the kind, namespace and name of a manifest as a Ref. Raises BadRequest if it has no name."""
     name = manifest_name(manifest)
     namespace = str(manifest["metadata"].get("namespace") or "default") if kind.kind.namespaced else ""
     return Ref(kind.kind.name, namespace, name)
@@ -121,7 +121,10 @@ def ref_from_manifest(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
 def events_for_read_only_edit(
     state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str
 ) -> list[Payload]:
-    """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
+    """Return the events that simulate editing an object that ganger only reads, such as a Job.
+
+    A new object gets `uid`. Raises NotFound or BadRequest.
+    """
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_from_manifest(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
     ref = Ref.parse(f"{kind.kind.name}/{key}")
@@ -157,7 +160,7 @@ def events_for_read_only_edit(
 def _merge_applied_manifest(
     kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], stored: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return the trimmed fields of `wanted`, with what the cluster wrote into the `stored` object."""
+    """Merge an applied manifest with the stored metadata and status, trimmed to the fields ganger reads."""
     metadata = {**stored["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
     metadata["uid"] = stored["metadata"].get("uid", "")
     try:
@@ -180,7 +183,7 @@ def job_deletion_events(job: JobView) -> Iterator[Payload]:
 
 
 def _pods_lost_by_job_change(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
-    """The Pods that a job loses if its object says `facts`. Those that it then lacks are planned anew."""
+    """Return the Pods deleted when a job is suspended, resized or gets a new template."""
     before = job.parts[0].facts if job.parts else None
     if before is None:
         return []

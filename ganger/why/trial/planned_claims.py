@@ -29,9 +29,9 @@ def count_claims_per_pod(spec: Mapping[str, Any]) -> int:
 
 
 class PlannedClaims:
-    """The claims of each Pod with the valid `spec` in `namespace`.
+    """The volume and device claims that controllers would create for each Pod of a valid spec.
 
-    `left_out` has the ephemeral volumes that cannot be judged, by name, each with a clause that says why.
+    `left_out` maps each ephemeral volume that cannot be simulated to the reason.
     """
 
     def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:

@@ -24,7 +24,7 @@ _TERMINATION_SLACK_US: Final = 60 * SECOND
 
 
 def extend_node_skips_and_pauses(state: State, now: int, end: int) -> None:
-    """Let the skips, closures and pauses of preemption that are in force at `now` last until `end`."""
+    """Extend until `end` the policy's active node skips, node closures and pauses."""
     setbacks = state.gpu.setbacks
 
     def prolonged(until: int) -> int:
@@ -43,9 +43,9 @@ def extend_node_skips_and_pauses(state: State, now: int, end: int) -> None:
 
 
 def relies_on_node_recovery(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:
-    """Whether a Pod of `entity` got a node that may refuse it, or one from which a stuck Pod has vanished.
+    """Return True if the job was placed on a node that may reject it, or that a stuck Pod occupies.
 
-    `before` is the cluster as it is, and `after` its copy. An edit that deletes a job removes all its Pods.
+    `before` is the real cluster, and `after` its edited copy, where deleting a job removes even stuck Pods.
     """
     setbacks = before.gpu.setbacks
     own = before.queue.entities.get(entity.name)
@@ -74,7 +74,7 @@ def relies_on_node_recovery(before: State, after: State, entity: Entity, happene
 
 
 def is_termination_overdue(state: State, pod: Pod, now: int) -> bool:
-    """Whether ganger has given up on `pod`, or it is past its grace period by a minute."""
+    """Return True if a terminating Pod was declared stuck, or is a minute past its grace period."""
     if (deletion := pod.deletion) is None:
         return False
     return now > deletion.at + deletion.grace * SECOND + _TERMINATION_SLACK_US or is_declared_stuck(
@@ -83,7 +83,7 @@ def is_termination_overdue(state: State, pod: Pod, now: int) -> bool:
 
 
 def is_declared_stuck(state: State, pod: Pod) -> bool:
-    """Whether the policy `gpu` has found `pod` stuck. Without its store, the Event PodStuck reports that."""
+    """Return True if the policy `gpu` marked the Pod as stuck, in its State or by a PodStuck Event."""
     if pod.key in state.gpu.setbacks.stuck:
         return True
     if pod.deletion is None or not state.is_observe_only:

@@ -50,12 +50,10 @@ _BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=N
 
 
 class Trial:
-    """An in-memory copy of `cluster` in `state` at `now` (microseconds), on which changes are tried.
+    """An in-memory copy of a cluster at `now` (microseconds), on which changes are tried.
 
-    If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
-    all that has happened on it.
-
-    The given State is forked before the first change.
+    The given State is forked before the first change. If it comes from another Trial, pass that Trial's
+    manifests as `made`, since the log lacks them. `payloads` lists all events applied so far.
     """
 
     def __init__(
@@ -71,14 +69,14 @@ class Trial:
         self._uids = 0
 
     def fork(self) -> "Trial":
-        """Another Trial that goes on from here."""
+        """Return an independent copy of this Trial in its current state."""
         self._owns_state = False
         other = copy(self)
         other.made, other.payloads = LazyManifests(self.made), list(self.payloads)
         return other
 
     def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
-        """The manifests of records of `state`, by their field `manifest`. They must not be changed."""
+        """Return the manifests stored at these event positions. Callers must not modify them."""
         wanted = set(positions)
         if unread := {each for each in wanted if each not in self.made and each not in self._logged}:
             self._logged.update(self.cluster.manifests_at(unread))
@@ -88,16 +86,16 @@ class Trial:
         return self.manifests_at((position,))[position]
 
     def apply_events(self, payloads: Iterable[Payload]) -> "Trial":
-        """Let `payloads` happen, without admission. Returns this Trial."""
-        self._append(payloads)
+        """Apply events directly, skipping admission. Returns this Trial."""
+        self._append_events(payloads)
         return self
 
     def edit(self, edits: Iterable[Edit], *, at_once: bool = False) -> list[Edit]:
-        """Make `edits` like one request of a user. Raises a Refused if one is not admitted.
+        """Apply edits like one API request of a user. Raises Refused if admission rejects one.
 
-        Returns edits that do the same without a Rewrite. A job that is deleted or suspended loses its Pods at
-        once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
-        other deletion takes time either.
+        Returns equivalent edits without rewrite callbacks. A deleted or suspended job loses its Pods at once.
+        A job with a new template or size loses its pending Pods, or all in a rollout. With `at_once`, all
+        other deletions are immediate too.
         """
         from ganger.domain.workloads.jobs.registry import readers_in
         from ganger.why.trial.editing import apply_edit, events_for_read_only_edit, read_only_kind_of_edit
@@ -107,21 +105,21 @@ class Trial:
         for edit in edits:
             kind = read_only_kind_of_edit(edit, readers_in(self.state))
             if gone and not (kind and isinstance(edit, DeleteObject)):
-                self._append(gone)
+                self._append_events(gone)
                 batch, gone = self.new_batch(), {}
             if kind is None:
                 plain += apply_edit(batch, edit, at_once=at_once)
                 continue
-            self._append(batch.payloads)
+            self._append_events(batch.payloads)
             payloads = events_for_read_only_edit(self.state, self.manifests_at, kind, edit, self.new_uid())
             if isinstance(edit, DeleteObject):  # jobs go together, so that their owners are indexed only once
                 gone |= dict.fromkeys(payloads)
             else:
-                self._append(payloads)
+                self._append_events(payloads)
             changed = isinstance(edit, ChangeObject) and self.state.read_objects[kind.name][edit.key]
             plain.append(PutObject(changed.manifest) if changed else edit)
             batch = self.new_batch()
-        self._append([*batch.payloads, *gone])
+        self._append_events([*batch.payloads, *gone])
         return plain
 
     def create_claims(self) -> None:
@@ -132,13 +130,13 @@ class Trial:
         controllers = ControllerManager(self.state, [ClaimsFromTemplates])
         while controllers.has_work:
             controllers.reconcile_next(self.state, batch := self.new_batch())
-            events = self._append(batch.payloads)
+            events = self._append_events(batch.payloads)
             controllers.enqueue_for_events(self.state, events)
 
     def decide(self, entity: Entity) -> Decision:
-        """Try `entity` of `state`, which nothing gates. Nothing changes.
+        """Return the scheduler's decision for an ungated Pod or group, without applying it.
 
-        The attempt has all its findings, also where a log would only refer to an earlier one.
+        The attempt includes its full findings, even if they repeat those of an earlier attempt.
         """
         anew = copy(entity)
         anew.findings = b""
@@ -160,7 +158,7 @@ class Trial:
         from ganger.worker.kubelet import Kubelet
 
         state, end = self._writable_state(), self.now + MAX_TRIAL_US
-        self._append(new_stuck_events(state, self.now))
+        self._append_events(new_stuck_events(state, self.now))
         extend_node_skips_and_pauses(state, self.now, end + 1)
         changing = [
             key
@@ -189,7 +187,7 @@ class Trial:
                 if due is None or due > end:
                     return None
                 self.now = max(self.now, due)
-            events = self._append(batch.payloads)
+            events = self._append_events(batch.payloads)
             for each in batch.payloads:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
@@ -221,7 +219,7 @@ class Trial:
             self.state, self._owns_state = self.state.fork(), True
         return self.state
 
-    def _append(self, payloads: Iterable[Payload]) -> Sequence[Event]:
+    def _append_events(self, payloads: Iterable[Payload]) -> Sequence[Event]:
         events = [Event(at, self.now, each) for at, each in enumerate(payloads, self.state.position + 1)]
         if events:
             fold(self._writable_state(), events)
@@ -233,13 +231,13 @@ class Trial:
 
 
 def _prevent_natural_pod_end(state: State, key: str) -> None:
-    """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
+    """Stop a Pod from finishing during the Trial. Node holds still treat its run time as finite."""
     if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
         state.writable_pod(key).run_us = LATEST
 
 
 class LazyManifests(Mapping[int, Mapping[str, Any]]):
-    """Manifests by position. Few of them are ever read, so each is decoded only then."""
+    """A mapping from event position to manifest that decodes each manifest on first access."""
 
     def __init__(self, earlier: Mapping[int, Mapping[str, Any]] | None) -> None:
         self._all: dict[int, msgspec.Raw | Mapping[str, Any]] = {}
@@ -268,7 +266,7 @@ class LazyManifests(Mapping[int, Mapping[str, Any]]):
 
 @contextmanager
 def budget_interrupts_cel(budget: SearchBudget) -> Iterator[None]:
-    """Raise `BudgetExhausted` before the next CEL selector in this context, once `budget` says stop."""
+    """Within this context, make CEL selectors raise `BudgetExhausted` once the search must stop."""
     token = _BUDGET.set(budget)
     try:
         yield

@@ -22,7 +22,7 @@ _ROLE_TAINT_PREFIX: Final = "node-role.kubernetes.io/"
 def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: DryRunDecision | None) -> str:
     """Return why ganger cannot tell whether there is room for `group`; empty if it can.
 
-    `opinion` is that on `state` with the group admitted.
+    `opinion` is the result of a dry run that assumes that the group is admitted.
     """
     if opinion is not None and not opinion.refuses:
         return _unjudged_claims_reason(cluster, state, group, opinion)
@@ -42,9 +42,9 @@ def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: D
 
 
 def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str:
-    """Describe what all nodes together lack for a gang that has only a sum of requests, or "".
+    """Describe a resource of which a gang requests more in total than all nodes have free, or return "".
 
-    The sum includes Pods that already run. Devices of a DeviceClass are not among the resources of a node.
+    Skips gangs with bound Pods, which the total includes, and resources served by a DeviceClass.
     """
     if state.members_of(group.key).bound:
         return ""
@@ -62,7 +62,7 @@ def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str
 
 
 def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinion: DryRunDecision) -> str:
-    """Return why the room in `opinion` proves nothing; empty if all volumes and devices were judged."""
+    """Return why a dry run that fits is inconclusive; empty if all volumes and devices were checked."""
     from ganger.why.trial.admitted_gangs import unjudged_volume_clauses
 
     fits = f"{opinion.fitting_pods_text} by the rules that ganger models"
@@ -74,7 +74,7 @@ def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinio
 
 
 def _fits_without_taints(opinion: DryRunDecision) -> bool:
-    """Return True if the gang would fit with the taints tolerated that its Pods may tolerate.
+    """Return True if the gang would fit if its Pods tolerated all taints that are safe to tolerate.
 
     A PodGroup of Volcano has no tolerations. Kueue adds those of a ResourceFlavor when it admits.
     """

@@ -33,7 +33,7 @@ NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
 
 
 def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
-    """Replace the aliases of KAI's levels by node labels. Returns whether its Topology is known."""
+    """Replace KAI topology level aliases by node labels. Returns whether the gang's Topology was found."""
     state = trial.state
     root, spec = _root_group_and_its_spec(state, group, KAI_POD_GROUP)
     names = {
@@ -59,7 +59,7 @@ def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
 
 
 def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
-    """Make Volcano's HyperNodes the domains of a gang that must be in one. Returns whether it did."""
+    """Confine a gang with a hard Volcano networkTopology to one HyperNode. Returns whether it did."""
     state = trial.state
     root, spec = _root_group_and_its_spec(state, group, VOLCANO_POD_GROUP)
     topology = spec.get("networkTopology")
@@ -78,7 +78,7 @@ def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
 
 
 def apply_system_topology(trial: Trial, group: Group) -> tuple[str, ...]:
-    """Apply KAI's aliases or Volcano's HyperNodes. Return the `notJudged` names that are judged then."""
+    """Apply KAI's or Volcano's topology rules to the Trial. Return the names of the fields now modelled."""
     if resolve_topology_aliases(trial, group):
         return (Kai.topology_aliases,)
     return (NETWORK_TOPOLOGY,) if constrain_to_hyper_node(trial, group) else ()
@@ -87,14 +87,13 @@ def apply_system_topology(trial: Trial, group: Group) -> tuple[str, ...]:
 def apply_task_and_gpu_share_rules(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
     """Add Volcano's task minimums or KAI's GPU sharing to `trial`. Return the rule in words, or "".
 
-    This asks for more than the gang's minimum does, but for no more than its scheduler does. So a refusal
-    on `trial` is certain.
+    These rules are never stricter than the real scheduler's, so a refusal on the Trial is certain.
     """
-    return _require_task_minimums(trial, group) or _require_free_gpu(trial, pods)
+    return _require_task_minimums(trial, group) or _request_whole_gpu_if_no_share(trial, pods)
 
 
 def _require_task_minimums(trial: Trial, group: Group) -> str:
-    """Leave only the Pods that the tasks of a Volcano gang need, and need all of them."""
+    """Simulate Volcano's minTaskMember: drop spare Pods, require the rest. Return the rule, or ""."""
     state = trial.state
     tasks = _root_group_and_its_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
     if len(tasks) < 2 or MINIMUM_OF_TASKS not in trial.manifest_at(group.manifest)["spec"].get(
@@ -115,7 +114,7 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
     return f"each task needs its own minimum (spec.minTaskMember): {needs}"
 
 
-def _require_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
+def _request_whole_gpu_if_no_share(trial: Trial, pods: Sequence[Pod]) -> str:
     """Let the first Pod that asks KAI for a part of a GPU request a whole one, if no shared GPU has room."""
     state, gpu = trial.state, GPUS[0]
     asking = next(_gpu_sharing_pods(trial, pods), None)
@@ -145,7 +144,7 @@ def _gpu_fraction(pod: Mapping[str, Any]) -> Gpus:
 
 
 def _gpu_sharing_pods(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:
-    """Those of `pods` that ask KAI for a part of a GPU, with their manifests and the annotation."""
+    """Yield each Pod that asks KAI for part of a GPU, with its manifest and the annotation's name."""
     own = [pod for pod in pods if pod.spec.scheduler in Kai.schedulers]
     manifests = trial.manifests_at(pod.manifest for pod in own)
     for pod in own:
@@ -155,7 +154,7 @@ def _gpu_sharing_pods(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, 
 
 
 def _root_group_and_its_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
-    """The root above `group`, and the spec of its object; an empty one if that is not of `kind`."""
+    """Return a group's root, and the spec of its Volcano or KAI object; empty if there is none."""
     root = state.forest.ancestor_chain(group.kind, group.key).root or group
     found = find_manifest(state, kind, root.key)
     return root, found.get("spec", {}) if found and found["metadata"]["uid"] == root.uid else {}

@@ -44,7 +44,7 @@ _MAX_EVENTS: Final = 50_000
 
 
 class JobWithCause(NamedTuple):
-    """A job that has not started, with the `code` of its headline. `since` is in microseconds."""
+    """A job that has not started, with the code of its main finding. `since` is in microseconds."""
 
     ref: Ref
     code: str
@@ -54,9 +54,9 @@ class JobWithCause(NamedTuple):
 
 
 class _CheckedJob(NamedTuple):
-    """The last check of a job, `at` a time (None: not yet), with the `names` of its objects then.
+    """The cached result of a job's last check, with the names of its objects at that time.
 
-    `cause` is None if the job has started.
+    `at` is None if it was not checked yet. `cause` is None if the job has started.
     """
 
     at: int | None
@@ -67,9 +67,10 @@ class _CheckedJob(NamedTuple):
 
 @dataclass
 class _ChangesSince:
-    """The `names` of the objects of jobs that have changed, and the namespaces in which others have.
+    """The objects that have changed since the last check.
 
-    The empty namespace has the objects of the cluster. With `everything`, it is not known what has changed.
+    `names` has the changed objects of jobs, by namespace. `shared` has the namespaces with other changes (""
+    for cluster-scoped objects). `everything` means that the changes are unknown.
     """
 
     everything: bool = False
@@ -82,7 +83,7 @@ class _ChangesSince:
 
 
 class KnownJobs(NamedTuple):
-    """The `jobs` that have not started, and how many others may wait, but were not checked yet."""
+    """The jobs known not to have started, and the number of jobs that were not checked yet."""
 
     jobs: list[JobWithCause]
     unchecked: int
@@ -101,7 +102,7 @@ class JobsByCause:
         """The jobs that do not plainly run, by namespace. For `cached_jobs`, no key changes in place."""
 
     def refresh_jobs(self, between_jobs: Callable[[], None] = lambda: None) -> list[JobWithCause]:
-        """The jobs that have not started in the present State of the cluster. Raises StoreError, Expired."""
+        """Recheck outdated jobs, and return all that have not started. Raises StoreError, Expired."""
         cluster = self._cluster
         now = cluster.clock.now()
         due = {
@@ -118,7 +119,7 @@ class JobsByCause:
         return self.cached_jobs().jobs
 
     def cached_jobs(self) -> KnownJobs:
-        """The last cause of each job, also while `refresh_jobs` is at work."""
+        """Return each waiting job with its last known cause. Safe to call during `refresh_jobs`."""
         every = [job for jobs in self._checked.values() for job in jobs.values()]
         return KnownJobs([job.cause for job in every if job.cause], sum(job.at is None for job in every))
 
@@ -186,7 +187,7 @@ def _object_names_in(case: Case) -> frozenset[str]:
 def _find_job_cause(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
     """Return the job with its cause; None if it has started.
 
-    A wait goes on while Pods and Events are replaced. At the latest, it began when it was first seen.
+    The earliest known start of the wait is retained, even if the job's Pods and Events are replaced.
     """
     case, findings = many.run_checks(case)
     if has_started(case, findings):

@@ -34,7 +34,7 @@ from ganger.worker.cluster import Cluster
 
 
 class ManyJobs:
-    """Builds Cases on one `state`, which must not change. `for_headlines` is as for a SharedStateCopy."""
+    """Builds the Cases of many jobs on one unchanging State. `for_headlines`: see SharedStateCopy."""
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self._cluster, self._state, self._now = cluster, state, now
@@ -44,15 +44,13 @@ class ManyJobs:
         return Case(self._cluster, self._state, self._now, ref, shared=self._shared)
 
     def run_checks(self, case: Case) -> tuple[Case, list[Finding]]:
-        """The findings of a job, and the Case that they are about."""
+        """Run all checks on a job. Return the Case that they ran on, and the findings."""
         if case.waits_for_other_schedulers:
-            return self._as_if_ganger_only_observes.run_checks(
-                self._as_if_ganger_only_observes.case_of(case.ref)
-            )
+            return self._observe_only_copy.run_checks(self._observe_only_copy.case_of(case.ref))
         return case, with_reported_cause(case, findings_of(case))
 
     @cached_property
-    def _as_if_ganger_only_observes(self) -> "ManyJobs":
+    def _observe_only_copy(self) -> "ManyJobs":
         return ManyJobs(self._cluster, fork_as_observed_only(self._state), self._now)
 
 
@@ -79,7 +77,7 @@ def _compute_gpu_demand(case: Case) -> GpuDemand:
 
 
 def _gpus_of_wanted_pods(case: Case) -> Iterator[PodCountAndGpus]:
-    """Yield the GPUs of all Pods, also optional missing ones and later ones that a queue admits now."""
+    """Yield the GPU requests of a job's active and missing Pods, even optional or later ones."""
     job = case.job._replace(needed=None)
     top = job.parts[0] if job.parts else None
     if top and top.reader and top.manifest and top.facts and top.facts.suspended and not job.pods:

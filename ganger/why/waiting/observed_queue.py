@@ -44,7 +44,7 @@ _LANES = (BINDING, *Lane)
 
 
 class GatedGang(NamedTuple):
-    """A `group` without Pods that `system` gates. `said` is the reason that it reports."""
+    """A gang that has no Pods because its queueing system gates it, with the reported reason."""
 
     group: Group
     system: GangSystemAdapter
@@ -70,7 +70,7 @@ def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
 
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
-    """Return the queue of `state` at `now` (microseconds). Gangs without Pods end the gated lane."""
+    """Return an observed cluster's queue at `now` (microseconds). Gated gangs without Pods are included."""
     listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster.log, now) or UNSET)
     rows = list(listing.waiters)
     if not cluster.log.is_fork():
@@ -81,7 +81,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     order = queue_sort_key(state, now)
 
     def sort_key(row: QueuedEntity) -> tuple[int, tuple[Any, ...]]:
-        """Only the unschedulable rows can come from several lanes."""
+        """Sort by lane. Unschedulable rows, which can come from several lanes, also by queue order."""
         within = order(state.queue.entities[row.entity]) if row.lane == Lane.UNSCHEDULABLE else ()
         return _LANES.index(row.lane), within
 
@@ -111,7 +111,7 @@ def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEnti
 
 
 def _with_mismatch_reason(state: State, waiter: QueuedEntity) -> QueuedEntity:
-    """Replace `waits_for` if the waiter's own Pods and groups differ, since no node helps then."""
+    """Return the queue row with a new wait reason if the gang's members conflict with each other."""
     if waiter.lane != Lane.UNSCHEDULABLE:
         return waiter
     entity = state.queue.entities[waiter.entity]
@@ -141,7 +141,7 @@ def _gated_gang_row(cluster: Cluster, state: State, gang: GatedGang, now: int) -
 def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
     """Describe what must happen first: `when Kueue admits it: quota for cpu is in use, 2 more needed`.
 
-    Where ganger knows no remedy, the message of the queue says more than its finding.
+    If ganger knows no remedy, the queue's own message is used, since it is more informative.
     """
     checks = (each for each in checks_of(Stage.QUEUE) if each.applies(case))
     first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)

@@ -34,7 +34,7 @@ from ganger.worker.cluster import Cluster
 
 
 class CheckTimeLimit:
-    """Allows checks for `seconds` from the first one on, or with None for ever. It counts those `refused`."""
+    """A time limit for job checks, starting at the first (None: no limit). Counts the skipped checks."""
 
     def __init__(self, seconds: float | None) -> None:
         self._seconds, self.refused = seconds, 0
@@ -101,10 +101,10 @@ def unstarted_jobs(
     on_started: Callable[[Case], None] = lambda _: None,
     limit: CheckTimeLimit | None = None,
 ) -> list[UnstartedJob]:
-    """The jobs of `namespace`, or of all, that one `sees` and that are not known to have started.
+    """Return the visible jobs that are not known to have started, in one namespace or (None) in all.
 
-    They are grouped by the code of their headline, the largest group first. `on_started` gets each of the
-    other jobs, except those that `limit` refuses. `state` must not change.
+    They are grouped by their main finding's code, largest group first. `on_started` is called for each
+    started job. Jobs beyond the time `limit` are skipped. `state` must not change.
     """
     many, open_cases = ManyJobs(cluster, state, now), list[tuple[int, Case]]()
     for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
@@ -178,7 +178,7 @@ def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str
 
 
 def _is_unknown_namespace(state: State, namespace: str) -> bool:
-    """Whether Namespaces of a real cluster were read, and neither they nor any job show this one."""
+    """Return True if a real cluster's Namespaces were read, and neither they nor any job name this one."""
     known = state.other_objects.get(NAMESPACE.name, {})
     is_absent = bool(known) and namespace not in known and namespace not in namespaces_in(state)
     return state.observed is not None and is_absent
@@ -193,7 +193,7 @@ def _unread_kinds_note(state: State, namespace: str | None, recorded: set[str] |
 
 
 def _job_kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:
-    """The kinds of job of which all objects are known. Of a kind without a reader, some may be skipped."""
+    """Return the job kinds whose objects were all read. Kinds without a reader count only if listed."""
     asked = recorded if recorded and namespace is None else {namespace or ""}
     readers, listed = readers_in(state), {name for name, _ in state.listed}
     kinds = (readers[name].declared for name in job_kinds_in(state) if name in readers or name in listed)

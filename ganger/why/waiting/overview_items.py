@@ -33,12 +33,12 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     @property
     def code(self) -> str:
-        """The code of its headline."""
+        """Return the code of the job's main finding."""
         return self.findings[0].code
 
     @property
     def cards(self) -> float | None:
-        """The most exact number of its GPUs that the server gave."""
+        """Return the job's GPU count: exact if the server sent that, else rounded up."""
         return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
@@ -79,12 +79,12 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     @property
     def guessed_shares_note(self) -> str:
-        """A sentence about the `unknown_shares` of all jobs; empty without any."""
+        """Return a note on the resources whose share of a GPU was guessed; empty if there are none."""
         return guessed_gpu_shares_note(name for each in self.items for name in each.unknown_shares or ())
 
     @property
     def verb(self) -> str:
-        """Return the words between the number of `items` and `started`, such as `have not`."""
+        """Return the verb for `N jobs … started`: `has not`, `have not` or `may not have`."""
         if all(each.started is None for each in self.items):
             return "may not have"
         return by_count(len(self.items), "has not", "have not")

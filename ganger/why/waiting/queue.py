@@ -18,7 +18,7 @@ MAX_WIDE_ENTITIES: Final = 100
 
 
 def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
-    """The queue of `state` at `now` (microseconds). If it is `wide`, also who has what each entity lacks."""
+    """Return the scheduling queue at `now` (microseconds). `wide` adds blocking and overtaking jobs."""
     if not state.is_observe_only:
         listing = list_queue(state, now)
     else:
@@ -31,7 +31,7 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
 
 
 def with_blockers_and_overtakers(state: State, listing: QueueListing) -> QueueListing:
-    """Add to each row who uses what it lacks (`held_by`), and which later jobs started (`overtaken_by`)."""
+    """Add to the first queue rows the jobs that use the needed capacity, and those that overtook them."""
     first, rest = listing.waiters[:MAX_WIDE_ENTITIES], listing.waiters[MAX_WIDE_ENTITIES:]
     return replace(listing, waiters=(*(_row_with_blocking_jobs(state, each) for each in first), *rest))
 

@@ -15,7 +15,7 @@ _SINGLE_KEY = ("assumed Pods",)
 
 
 class SimulatedBinder(Controller):
-    """Binds assumed Pods. One key stands for all, so members that are ready together bind together."""
+    """Binds assumed Pods. All share one work queue key, so Pods that are ready together bind together."""
 
     @staticmethod
     def is_needed(state: State) -> bool:

@@ -28,7 +28,7 @@ _CONSUMER_KINDS: Final = {("", "pods"): POD.name, ("scheduling.k8s.io", "podgrou
 
 
 class ClaimRelease(Controller):
-    """Releases ResourceClaims that no consumer needs. Its keys are those of the claims."""
+    """A controller that releases ResourceClaims which no Pod or PodGroup needs any more."""
 
     def __init__(self) -> None:
         self._dependents = Dependents()
@@ -81,7 +81,7 @@ class ClaimRelease(Controller):
             batch.delete(RESOURCE_CLAIM, key)
 
     def _still_needs_claim(self, state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> bool:
-        """Whether `user` may still need `claim`, which is looked at again when `user` changes."""
+        """Return True if the Pod or group may still need the claim, and watch it for changes."""
         if user.kind not in _CONSUMER_KINDS.values() or user in self._unread:
             return True
         self._dependents.add(claim.key, user.kind, _consumer_key(claim, user))
@@ -90,10 +90,10 @@ class ClaimRelease(Controller):
 
 
 def _awaits_preemptor_attempt(state: State, claim: ResourceClaimFacts, since: int) -> bool:
-    """Whether a single Pod that is nominated to a node of `claim` awaits its first attempt after `since`.
+    """Return True if a single preemptor Pod, nominated to the claim's node, is yet to be retried.
 
-    kube-scheduler tries it as soon as its victim is deleted, which is faster than this controller. So it does
-    not get the devices of its victim. A group is tried by the clock, and comes later.
+    kube-scheduler retries it as soon as its victim is deleted, before this controller frees the devices, so
+    that attempt cannot get them. Groups are retried later, by a timer. `since` is a log position.
     """
     for pod in map(state.pods.__getitem__, state.nominated):
         entity = state.entity_of(pod) if pod.group is None and state.has_claims([pod]) else None
@@ -121,7 +121,7 @@ def _find_consumer_record(state: State, claim: ResourceClaimFacts, user: ClaimOw
 
 
 def _with_consumers(claim: Mapping[str, Any], consumers: Sequence[ClaimConsumer]) -> dict[str, Any]:
-    """`claim` with these consumers. With none, it loses its protection and its devices.
+    """Return the claim with `reservedFor` replaced. If empty, its finalizer and devices are removed.
 
     A claim without the finalizer was not allocated by a scheduler. It retains its devices, as in Kubernetes.
     """

@@ -19,7 +19,7 @@ from ganger.worker.object_views import record_of
 
 
 class ClaimsFromTemplates(Controller):
-    """Creates claims, and names them in their owner's status. Keys are subjects of Pods and PodGroups."""
+    """Creates ResourceClaims from templates, and records them in the status of the Pod or PodGroup."""
 
     def __init__(self) -> None:
         self._dependents = Dependents()
@@ -62,7 +62,7 @@ class ClaimsFromTemplates(Controller):
             _write_claim_statuses(batch, owner, claim_names)
 
     def _lacks_claim(self, state: State, owner: Pod | Group, entry: ClaimEntry) -> bool:
-        """Return True if `entry` has no claim, or it was deleted. An observed one may only be unread."""
+        """Return True if the entry's claim was never created or, in a simulated cluster, was deleted."""
         made = dict(owner.generated)
         if made.get(entry.name) is None or state.observed is not None:
             return entry.name not in made
@@ -86,12 +86,12 @@ class ClaimsFromTemplates(Controller):
 
 
 def is_done_with_devices(user: Pod | Group) -> bool:
-    """Whether it will never use a device again. A group retains its devices for as long as it exists."""
+    """Return True for a Pod that has ended, or is deleted while unbound. Always False for a group."""
     return isinstance(user, Pod) and (user.terminal or (user.deletion is not None and user.node is None))
 
 
 def _ensure_claim(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any]) -> str:
-    """Create the claim unless it exists, and return its name. A name that another claim has is left out."""
+    """Create the claim unless it exists, and return its name. On a name collision, try another name."""
     uids = (derived_uid(owner.uid, f"{entry.name}/{attempt}") for attempt in count())
     while True:
         uid = next(uids)

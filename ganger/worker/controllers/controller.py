@@ -25,7 +25,7 @@ from ganger.worker.batch import Batch
 
 
 class Controller(ABC):
-    """Brings objects to the state that they should have. It chooses what its keys stand for."""
+    """Base class of simulated controllers, which reconcile objects from a work queue of string keys."""
 
     keys_per_batch: ClassVar[int] = 256
     """How many keys share a batch. `Batch.get` shows what earlier ones wrote, but the State does not. So this
@@ -38,15 +38,15 @@ class Controller(ABC):
 
     @abstractmethod
     def initial_keys(self, state: State) -> Iterable[str]:
-        """All keys that may need work. Called once, before the methods below."""
+        """Return all work queue keys to reconcile at startup. Called once, before any event."""
 
     @abstractmethod
     def keys_for_event(self, state: State, payload: Payload) -> Iterable[str]:
-        """The keys that may need work after an event, also one of its own. `state` may have later events."""
+        """Return the keys to reconcile after an event, own writes included. `state` may be newer."""
 
     @abstractmethod
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
-        """Put into `batch` what `key` needs, and nothing if all is well. Its object may no longer exist."""
+        """Write into `batch` the changes that the key's object needs, if any. It may no longer exist."""
 
 
 class Dependents:
@@ -57,7 +57,7 @@ class Dependents:
         self._objects: dict[str, set[tuple[str, str]]] = {}
 
     def add(self, key: str, kind: str, other: str) -> None:
-        """Note that `key` depends on the object of `kind` with the key `other`, which need not exist."""
+        """Record that a work queue key depends on the object `kind`/`other`, which need not exist."""
         self._keys.setdefault((kind, other), set()).add(key)
         self._objects.setdefault(key, set()).add((kind, other))
 
@@ -82,5 +82,5 @@ def existing_manifest(batch: Batch, kind: Kind, key: str) -> Mapping[str, Any]:
 
 
 def derived_uid(owner_uid: str, purpose: str) -> str:
-    """The uid of an object that is made for another one. It is the same in every fork and after a restart."""
+    """Return a deterministic uid for a generated object, from its owner's uid and a purpose."""
     return str(uuid5(NAMESPACE_OID, f"{owner_uid}/{purpose}"))

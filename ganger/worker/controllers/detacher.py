@@ -13,7 +13,7 @@ from ganger.worker.controllers.controller import Controller, Dependents, existin
 
 
 class Detacher(Controller):
-    """Deletes VolumeAttachments that lose their last Pod. Its keys are their names."""
+    """A controller that deletes a VolumeAttachment when its last Pod has left the node."""
 
     def __init__(self) -> None:
         self._users = Dependents()

@@ -52,10 +52,7 @@ class ControllerManager:
 
     @property
     def has_work(self) -> bool:
-        """True if a controller has keys to reconcile. Controllers take no time, so that is due at once.
-
-        Controllers take no time, so it is due at once.
-        """
+        """Return True if any controller has keys to reconcile. Such work is always due at once."""
         return any(started.keys for started in self._started.values())
 
     def reconcile_next(self, state: State, batch: Batch) -> None:
@@ -66,7 +63,7 @@ class ControllerManager:
 
 
 class _StartedController:
-    """A controller with the `keys` that it has to look at, oldest first."""
+    """A running controller with its work queue of keys, oldest first."""
 
     def __init__(self, controller: Controller, state: State) -> None:
         self._controller = controller

@@ -60,7 +60,7 @@ class PersistentVolumeController(Controller):
 
 
 def _desired_phase(objects: VolumeObjects, volume: VolumeFacts) -> str:
-    """Return the phase that `volume` should have. It becomes Bound with its claim, and not here."""
+    """Return the phase that a PersistentVolume should have. Only the claim controller makes it Bound."""
     if volume.claim is None or not volume.claim_uid:
         return "Available"
     claim = objects.claims.get(volume.claim)

@@ -28,7 +28,7 @@ _MAX_NAME_LENGTH = 253
 
 
 class Provisioner(Controller):
-    """Creates volumes for claims, which are its keys. Existing volumes are bound before it acts."""
+    """A controller that creates a PersistentVolume for each claim that got no existing one."""
 
     def __init__(self) -> None:
         self._without_node: dict[str, dict[str, None]] = {}
@@ -84,7 +84,7 @@ class Provisioner(Controller):
 
 
 def is_simulated_volume(volume: Json) -> bool:
-    """Whether a simulated provisioner has made `volume`, which has a claim."""
+    """Return True if a simulated provisioner created the volume. The volume must have a claimRef."""
     return bool(volume["metadata"].get("uid") == derived_uid(volume["spec"]["claimRef"]["uid"], _UID_PURPOSE))
 
 
@@ -98,7 +98,7 @@ def _needs_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> bool:
 
 
 def _first_allowed_zone_label(storage_class: StorageClassFacts) -> tuple[str, str] | None:
-    """The label of the first allowed zone. Drivers have keys of their own: `topology.gke.io/zone`."""
+    """Return the label (key, value) of a StorageClass's first allowed zone, for any key `…/zone`."""
     allowed = (each for term in storage_class.allowed_topologies or () for each in term.labels)
     return next(
         ((each.key, zone) for each in allowed if each.key.endswith("/zone") for zone in each.values), None

@@ -34,7 +34,7 @@ PVC_PROTECTION = "kubernetes.io/pvc-protection"
 
 
 class VolumeClaimController(Controller):
-    """Binds PersistentVolumeClaims, which are its keys, to volumes, and protects those in use."""
+    """Binds PersistentVolumeClaims to volumes, and protects claims in use with a finalizer."""
 
     def __init__(self) -> None:
         self._searching: dict[str, None] = {}
@@ -101,7 +101,7 @@ class VolumeClaimController(Controller):
     def _sync_claim(
         self, objects: VolumeObjects, batch: Batch, claim: VolumeClaimFacts, manifest: Json
     ) -> dict[str, Any]:
-        """Bind a volume to `claim` if there is one, and return the claim as it must be then."""
+        """Bind a matching volume to the claim if there is one, and return the claim's updated manifest."""
         for candidate in _candidate_volumes(objects, claim):
             volume = existing_manifest(batch, PERSISTENT_VOLUME, candidate.name)
             # An earlier claim of this batch may have taken it, which the State does not show.
@@ -170,7 +170,7 @@ def with_phase(manifest: Json, phase: str) -> dict[str, Any]:
 
 
 def with_finalizer_if_needed(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
-    """`manifest` with `finalizer` if that is `needed`, else without it."""
+    """Return a copy of the manifest with the finalizer added if `needed`, else removed."""
     finalizers = manifest["metadata"].get("finalizers") or []
     if needed == (finalizer in finalizers):
         return dict(manifest)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ganger.cli.policies import default_policy_config
 from ganger.plan.load import drop_jobs_fitting_no_node, load_of_trace
-from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
+from ganger.plan.node_pool import indexes_of_similar_nodes, nodes_with_resized_pool
 from ganger.plan.plan import CapacityPlanner, UnchangedCluster
 from ganger.plan.run import simulate_load
 from ganger.simulate.traces import read_trace
@@ -43,7 +43,7 @@ def load_of(jobs):
 
 def answer(load, goal, like="h100"):
     with ThreadPoolExecutor(1) as executor:
-        planner = CapacityPlanner(load, pool_of_nodes_like(load, like), POLICIES, executor, goal=goal)
+        planner = CapacityPlanner(load, indexes_of_similar_nodes(load, like), POLICIES, executor, goal=goal)
         planner.search_node_counts_for_goal(
             [("gpu", None)], UnchangedCluster(load, POLICIES["gpu"]) if load.is_recorded else None
         )
@@ -51,5 +51,5 @@ def answer(load, goal, like="h100"):
 
 
 def run_with(load, count):
-    nodes = nodes_for_run(load, pool_of_nodes_like(load, "h100"), count)
+    nodes = nodes_with_resized_pool(load, indexes_of_similar_nodes(load, "h100"), count)
     return simulate_load(load, nodes, POLICIES["gpu"], policy="gpu", count=count, by="namespace")

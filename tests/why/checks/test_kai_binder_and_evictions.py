@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
-from ganger.why.answer.headline import agreement_text_by_quote, unquoted_warnings
+from ganger.why.answer.headline import agreement_text_by_quote, warnings_not_yet_shown
 from ganger.why.checks.runner import findings_of
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
@@ -132,4 +132,4 @@ def test_scheduler_message_older_than_the_bind_request_is_not_quoted():
 def test_evict_event_is_not_repeated_among_the_extra_warnings():
     told = answer(saved("was-reclaimed"), TRAIN)
     assert "Evict" in {each.reason for each in told.warnings}
-    assert "Evict" not in {each.reason for _, each in unquoted_warnings(told, ())}
+    assert "Evict" not in {each.reason for _, each in warnings_not_yet_shown(told, ())}

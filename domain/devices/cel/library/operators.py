@@ -23,7 +23,10 @@ _RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": opera
 
 
 def equals_operator(a: Value, b: Value) -> bool:
-    """Evaluate `==`. Raises if a value of a Kubernetes type stands left of a value of another type."""
+    """Evaluate CEL's `==`. Raises if a Kubernetes type, such as a quantity, is compared to another type.
+
+    Only a Kubernetes type on the left side raises, and a comparison with null never does.
+    """
     name = type_name(a)
     if name != type_name(b) and b is not None and name.startswith(("kubernetes.", "net.")):
         raise SelectorRuntimeError(NO_OVERLOAD)

@@ -15,7 +15,7 @@ Function: TypeAlias = Callable[..., Value]
 
 
 class Metered(Struct, frozen=True):
-    """Marks a CEL function that counts its own cost, since its work can exceed its arguments' size."""
+    """Wraps a CEL function that counts its own cost, since its arguments' size does not bound its work."""
 
     function: Function
 
@@ -33,7 +33,7 @@ class CelOverload(Struct, frozen=True):
     function: Function | Metered | None
 
     def result_type_for(self, types: Sequence[CelType]) -> CelType | None:
-        """Return the type of the result; None if arguments of these types do not fit."""
+        """Return this overload's result type for the given argument types; None if it rejects them."""
         bound: dict[str, CelType] = {}
         fits = len(types) == len(self.parameters) and all(
             map(partial(unify, bound=bound), self.parameters, types)
@@ -41,7 +41,7 @@ class CelOverload(Struct, frozen=True):
         return substitute_variables(self.result, bound) if fits else None
 
     def accepts_types(self, names: Sequence[str]) -> bool:
-        """Whether values of these types fit. The function itself checks the items of a list."""
+        """Return True if this overload accepts arguments of these types. List items are not checked."""
         return len(names) == len(self.parameters) and all(
             parameter.is_type_variable or parameter.name in ("dyn", name)
             for parameter, name in zip(self.parameters, names, strict=True)
@@ -49,7 +49,10 @@ class CelOverload(Struct, frozen=True):
 
 
 def overloads_by_name(tables: Iterable[Signatures]) -> dict[str, list[CelOverload]]:
-    """Index all overloads by name. Each name also has a list, maybe empty, with or without its dot."""
+    """Index all overloads by function name.
+
+    Both the function form (`size`) and the method form (`db.size`) get an entry, which may be empty.
+    """
     by_name: dict[str, list[CelOverload]] = {}
     for signature, function in (row for table in tables for row in table.items()):
         for name, *parameters, _, result in product(*(word.split("|") for word in signature.split())):
@@ -60,7 +63,7 @@ def overloads_by_name(tables: Iterable[Signatures]) -> dict[str, list[CelOverloa
 
 
 def make_succeeds_predicate(function: Function) -> Function:
-    """Return a function that returns True if `function` accepts its arguments."""
+    """Return a predicate that calls `function` and is True unless it raises SelectorRuntimeError."""
 
     def call_succeeds(*arguments: Value) -> bool:
         try:

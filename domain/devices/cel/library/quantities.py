@@ -22,7 +22,7 @@ def _as_integer(amount: CelQuantity) -> int:
     return whole
 
 
-def _add(a: CelQuantity, b: CelQuantity | int, sign: int = 1) -> CelQuantity:
+def _add_quantities(a: CelQuantity, b: CelQuantity | int, sign: int = 1) -> CelQuantity:
     if isinstance(b, int):
         b = CelQuantity(b * NANO, integral=True)
     return CelQuantity(a.nanos + sign * b.nanos, a.integral and b.integral)
@@ -45,8 +45,8 @@ SIGNATURES: Signatures = {
     ".asInteger quantity -> int": _as_integer,
     ".isInteger quantity -> bool": make_succeeds_predicate(_as_integer),
     ".asApproximateFloat quantity -> double": lambda amount: float(f"{amount.nanos}e-9"),
-    ".add quantity quantity|int -> quantity": _add,
-    ".sub quantity quantity|int -> quantity": lambda a, b: _add(a, b, -1),
+    ".add quantity quantity|int -> quantity": _add_quantities,
+    ".sub quantity quantity|int -> quantity": lambda a, b: _add_quantities(a, b, -1),
     "semver string -> semver": parse_semver,
     "semver string bool -> semver": parse_semver,
     "isSemver string -> bool": make_succeeds_predicate(parse_semver),

@@ -26,7 +26,10 @@ _WITHOUT_DETAILS = (".contains", ".startsWith", ".endsWith", ".matches", ".find"
 
 @lru_cache(maxsize=4096)
 def resolve_overload(name: str, *classes: type) -> tuple[Function, bool]:
-    """The function for values of these classes, and whether it is metered. Raises SelectorRuntimeError."""
+    """Return the implementation of a CEL function for these argument types, and if it counts its cost.
+
+    Raises SelectorRuntimeError if no overload matches.
+    """
     names = [TYPE_NAMES[each] for each in classes]
     for overload in OVERLOADS[name]:
         if (function := overload.function) is not None and overload.accepts_types(names):

@@ -26,10 +26,10 @@ D = TypeVar("D", bound=Hashable)
 
 
 class ContainerRequest(NamedTuple):
-    """One container's request for an `amount` of an extended `resource`.
+    """One container's request for an extended resource.
 
-    `place` is the number of the container, init containers first. `rank` is that of the resource among all
-    its requests, sorted. The container `ends_early` if it is an init container and no sidecar.
+    `place` is the container's index, init containers first. `rank` is the resource's index in the container's
+    sorted requests. `ends_early` marks an init container that is not a sidecar.
     """
 
     container: str
@@ -48,9 +48,10 @@ class ExtendedClaim(NamedTuple):
 
 
 class Claimant(NamedTuple):
-    """A Pod with what it claims, or the PodGroup of one. `group` is set only if that has claims.
+    """A Pod or a PodGroup, with its volume and device claims.
 
-    `extended` are its requests for those extended resources that a DeviceClass serves.
+    `group` is the Pod's PodGroup, set only if the group has claims. `extended` has the requests for extended
+    resources that a DeviceClass serves.
     """
 
     key: str
@@ -62,7 +63,10 @@ class Claimant(NamedTuple):
     group: "Claimant | None" = None
 
     def claim_names_by_entry(self) -> dict[str, str | None]:
-        """The ResourceClaim of each entry; None if it needs none. One which is not made yet is left out."""
+        """Map each `spec.resourceClaims` entry to its ResourceClaim's name, or None if it needs none.
+
+        Entries whose claim is not created yet are left out.
+        """
         names: dict[str, str | None] = {}
         for entry in self.entries:
             owner = self.group if self.group is not None and entry in self.group.entries else self
@@ -86,7 +90,7 @@ class ClaimCluster(NamedTuple):
 
 
 class PodRefused(Exception):
-    """PreFilter refuses a Pod for all nodes, or PreBind has failed. The message is Kubernetes' text."""
+    """Raised when PreFilter rejects a Pod for all nodes, or PreBind fails, with Kubernetes' message."""
 
 
 class NodeResult(NamedTuple):
@@ -105,10 +109,10 @@ FITS = NodeResult()
 
 
 class ReserveResult(NamedTuple):
-    """The result of Reserve, with the `events` that record it if the decision is made.
+    """The result of the Reserve extension point, with the events to log if the placement is committed.
 
-    It is `local` if Filter answers as before for all other nodes and equal demands. The Pod `waits` if it
-    cannot be bound in the same batch.
+    `local` means that the Filter results cached for other nodes stay valid. `waits` means that the Pod must
+    wait in PreBind, and cannot be bound in the same batch.
     """
 
     events: tuple[ClaimPayload, ...] = ()
@@ -119,44 +123,44 @@ class ReserveResult(NamedTuple):
 
 
 class ClaimCycle(ABC, Generic[D]):
-    """One plugin in one scheduling cycle, with what was reserved so far. D is the type of its demands."""
+    """The state of a volume or device plugin during one scheduling cycle. D is its PreFilter result."""
 
     @abstractmethod
     def pre_filter(self, pod: Claimant) -> D | None:
-        """Return the demand of `pod`, for `filter`; None if there is nothing to check. Raises PodRefused."""
+        """Return the Pod's needs for `filter` to check; None if it has none. May raise PodRefused."""
 
     @abstractmethod
     def filter(self, demand: D, node: NodeFacts) -> NodeResult:
-        """Check `demand` against `node`. Called only for nodes that all earlier filters allow."""
+        """Check whether `node` meets a Pod's needs. Called only for nodes that passed earlier filters."""
 
     @abstractmethod
     def copy(self) -> Self:
         """An independent copy. One is made for each topology domain that is tried."""
 
     def filter_in_bulk(self, demand: D, columns: NodeColumns) -> Iterable[tuple[Mask, NodeResult]]:
-        """Return sets of nodes, each with its `filter` result. `filter` is called for the other nodes."""
+        """Return Filter results for whole sets of nodes. Nodes in no set are filtered one by one."""
         return ()
 
     def describe_filter_error(self, pod: Claimant, node: NodeFacts, error: str) -> str:
-        """The text for an `error` of `filter`, with the names that the demand of `pod` leaves out."""
+        """Return the message for a Filter error, completed with the names of the objects involved."""
         return error
 
     def reserve(self, pod: Claimant, node: NodeFacts) -> ReserveResult:
-        """Take what `pod` needs on `node`. It has a demand, and `filter` allows the node."""
+        """Reserve the Pod's volumes or devices on `node`. The Pod must have passed Filter there."""
         return ReserveResult()
 
     def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
-        """Undo the last `reserve` that is not undone yet, which was that of `pod`."""
+        """Undo the most recent outstanding `reserve` call, which must have been for this Pod."""
 
     def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
-        """Count a Pod with volumes on `node`: it was placed, is nominated, or is a reprieved victim.
+        """Count the volumes of a Pod on `node`: a placed or nominated Pod, or a reprieved victim.
 
-        That may change demands, and the answers for this node.
+        This may change PreFilter results, and the Filter results for this node.
         """
 
     def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:
         """Undo `add_pod`, or take off a Pod that was on `node` when the cycle began."""
 
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> DevicesDeallocated | None:
-        """Return the devices to deallocate for `pod`, which fits nowhere; this plugin `refused` nodes."""
+        """Return an event that frees devices for an unschedulable Pod; None if that would not help."""
         return None

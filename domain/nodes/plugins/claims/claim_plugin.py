@@ -17,7 +17,7 @@ class ClaimPlugin(Filter, Generic[D]):
     """Kubernetes' text if a Pod has waited in PreBind for too long."""
 
     def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:
-        """Return why `pod` is gated, or None. That may depend only on its group and on their claims."""
+        """Return why the Pod is gated, or None. May depend only on the Pod, its group and their claims."""
         return None
 
     @abstractmethod
@@ -25,15 +25,15 @@ class ClaimPlugin(Filter, Generic[D]):
         """Begin a cycle, in which nothing is reserved yet."""
 
     def describe_prebind_wait(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
-        """PreBind: what `pod` still waits for, to follow "waiting for"; None if it can be bound to `node`.
+        """Describe what the Pod is waiting for in PreBind; None if it can be bound to `node` now.
 
-        Raises PodRefused if it cannot be bound there any more.
+        The text completes "waiting for …". Raises PodRefused if the Pod can no longer be bound there.
         """
         return None
 
 
 class ClaimScore(Score):
-    """The score of a ClaimPlugin, whose raw numbers are in its answers."""
+    """A volume or device score, whose raw values come from the plugin's Filter results."""
 
     def points(self, raw: Points) -> Points:
         """Normalize the `raw` scores of all feasible nodes to points."""

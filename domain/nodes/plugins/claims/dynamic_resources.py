@@ -60,7 +60,7 @@ MAX_STEPS_OF_CYCLE = 2_000_000
 
 
 class UsedClaim(NamedTuple):
-    """A claim, with the `user` for which it is to be reserved: the Pod or its PodGroup, as `kind` says."""
+    """A ResourceClaim, with the Pod or PodGroup for which it is to be reserved."""
 
     facts: ResourceClaimFacts
     kind: Kind
@@ -79,7 +79,7 @@ class UsedClaim(NamedTuple):
 
 
 def resource_claims_of_pod(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
-    """The claims of `pod` in its order, each once. Raises PodRefused if one of them cannot be used."""
+    """Return the Pod's distinct ResourceClaims in spec order. Raises PodRefused if one is unusable."""
     by_key: dict[str, UsedClaim] = {}
     names = pod.claim_names_by_entry()
     for entry in pod.entries:
@@ -115,17 +115,14 @@ class DeviceDemand(NamedTuple):
 
 @dataclass
 class _SearchCache:
-    """Search results by `node_equivalence_key`, with the attributes that the claims read.
-
-    Copies of a cycle share it.
-    """
+    """Cached device search results for equivalent nodes, shared by all copies of a scheduling cycle."""
 
     answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeResult]]] = field(default_factory=dict)
     steps: int = 0
 
 
 class DeviceCycle(ClaimCycle[DeviceDemand]):
-    """The claims and the devices in use, as the Pods which were placed in this cycle leave them."""
+    """The ResourceClaims and devices in use, including those of Pods placed in this scheduling cycle."""
 
     def __init__(self, objects: DeviceObjects) -> None:
         self._objects = objects
@@ -182,9 +179,9 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         return NodeResult(score=answer.score + sum(scores))
 
     def _search_devices_cached(self, specs: _Specs, node: NodeFacts) -> NodeResult:
-        """Search once for equal nodes.
+        """Search a node for devices that satisfy the claims, reusing the result of an equivalent node.
 
-        An error's text may be of another node: see `describe_filter_error`.
+        So a cached error may name another node; `describe_filter_error` corrects that.
         """
         if specs not in self._searches.answers:
             self._searches.answers[specs] = attributes_read_by(specs, self._objects), {}
@@ -224,13 +221,13 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         return f"node {node.name}: {error}"
 
     def explain_unallocatable(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
-        """Return why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
+        """Return why the Pod's claims cannot be allocated on `node`; None if they can."""
         return find_why_unallocatable(
             self._objects, self._usage, _unallocated_claims(self._claims_needed_on(pod, node)), node
         )
 
     def _claims_needed_on(self, pod: Claimant, node: NodeFacts) -> list[UsedClaim]:
-        """The claims of `pod`, and last the one for the extended resources which `node` lacks."""
+        """Return the Pod's ResourceClaims, plus one for extended resources that `node` serves by DRA."""
         used = resource_claims_of_pod(pod, self.claims)
         if extended := devices_to_claim(pod.extended, node, self._objects):
             used.append(UsedClaim(find_or_make_claim(pod, extended, self.claims), POD, pod))
@@ -286,7 +283,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> ev.DevicesDeallocated | None:
         """Deallocate the first claim that no other Pod uses, and whose devices bar `pod` from a node.
 
-        Members which were placed in this cycle do not count as users: their group is refused.
+        Gang members placed earlier in this cycle do not count as users, since the whole gang has failed.
         """
         unused = [
             claim
@@ -316,7 +313,7 @@ class DynamicResources(ClaimPlugin[DeviceDemand]):
         return DeviceCycle(cluster.devices)
 
     def describe_prebind_wait(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
-        """The first binding condition of its devices which the driver has not set to True."""
+        """Describe the first binding condition of the Pod's devices that is not yet True, if any."""
         claims = [used.facts for used in resource_claims_of_pod(pod, cluster.devices.claims)]
         claims += (one for one in existing_extended_claims(pod, cluster.devices.claims) if one.reserved_for)
         for claim in claims:
@@ -327,7 +324,7 @@ class DynamicResources(ClaimPlugin[DeviceDemand]):
 
 
 class FirstAvailableScore(ClaimScore):
-    """Prefers the nodes on which requests get their earlier alternatives."""
+    """Prefers nodes that can serve the earlier alternatives of a `firstAvailable` device request."""
 
     name = "DynamicResources"
     weight = "dynamic_resources"

@@ -61,9 +61,10 @@ def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedC
 
 
 def _requests_needing_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
-    """Return the requests that get devices of their own; init containers reuse those of later ones.
+    """Return the container requests that need devices of their own.
 
-    One more request covers the most that an init container then lacks.
+    Init containers reuse the devices of later containers. One extra request covers the largest shortfall of
+    any init container.
     """
     lasting = [one for one in requests if not one.ends_early]
     lacking = [
@@ -77,7 +78,7 @@ def _requests_needing_devices(requests: Sequence[ContainerRequest]) -> list[Cont
 def find_or_make_claim(
     pod: Claimant, spec: ClaimedDevices, claims: Mapping[str, ResourceClaimFacts]
 ) -> ResourceClaimFacts:
-    """An unallocated claim for `spec`: one that is left from a failed binding of `pod`, or a new one."""
+    """Return an unallocated ResourceClaim for the Pod: one left by a failed binding, or a new one."""
     candidates = (
         claims.get(key) or ResourceClaimFacts(key=key, spec=spec) for key in _candidate_claim_keys(pod)
     )
@@ -91,7 +92,7 @@ def existing_extended_claims(
 
 
 def _candidate_claim_keys(pod: Claimant) -> Iterator[str]:
-    """Yield keys for the claim of `pod`. Their suffix, random in Kubernetes, derives from its uid."""
+    """Yield possible keys for the Pod's generated claim, with suffixes derived from the Pod's uid."""
     namespace, _, name = pod.key.partition("/")
     prefix = f"{name}-extended-resources-"[:_MAX_PREFIX]
     return (f"{namespace}/{prefix}{_derive_uid(pod, str(number))[:_SUFFIX_LENGTH]}" for number in count())

@@ -20,7 +20,7 @@ TOO_MANY_VOLUMES = "node(s) exceed max volume count"
 
 
 class AttachedVolume(NamedTuple):
-    """A volume of a CSI driver. One that is yet to be made has the key of its `claim` and no `handle`."""
+    """A CSI volume, identified by its handle, or by its claim's key if it is not provisioned yet."""
 
     driver: str
     handle: str = ""
@@ -28,14 +28,17 @@ class AttachedVolume(NamedTuple):
 
 
 class Attachments(NamedTuple):
-    """The volumes of a Pod. `shared` ones may be on a node already; of the others only the drivers matter."""
+    """The CSI volumes that a Pod needs attached.
+
+    `shared` volumes may be attached to a node already. For the other volumes, only their drivers are stored.
+    """
 
     shared: tuple[AttachedVolume, ...]
     drivers_of_others: tuple[str, ...]
 
 
 class NodeVolumeLimits(ClaimPlugin[Attachments]):
-    """Source: kube-scheduler 1.37, NodeVolumeLimits."""
+    """Filters out nodes that would exceed a CSI driver's attach limit, as in kube-scheduler 1.37."""
 
     name = "NodeVolumeLimits"
     cause = "volumes"
@@ -85,7 +88,7 @@ def node_lacks_required_driver(objects: VolumeObjects, node: str, driver: str) -
 def first_driver_over_limit(
     limits: Mapping[str, int | None], on_node: Iterable[AttachedVolume], new: list[str]
 ) -> str | None:
-    """The first driver that would have too many volumes. `new` has the driver of each further volume."""
+    """Return the first CSI driver whose attach limit the new volumes would exceed on a node, or None."""
     drivers = [*new, *(volume.driver for volume in on_node)]
     return next(
         (one for one in new if (most := limits.get(one)) is not None and drivers.count(one) > most), None
@@ -101,7 +104,7 @@ def attached_volumes(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) ->
 def unused_attached_volumes(
     objects: VolumeObjects, node: str, used: Container[AttachedVolume]
 ) -> dict[AttachedVolume, str]:
-    """The CSI volumes on `node` which are not `used` there, each with the name of its VolumeAttachment."""
+    """Map the CSI volumes attached to `node`, but used by no Pod there, to their VolumeAttachments."""
     volumes = {
         AttachedVolume(attachment.driver, volume.handle): name
         for name, attachment in objects.attachments_on(node).items()

@@ -47,7 +47,7 @@ VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-exi
 
 
 class VolumeDemand(NamedTuple):
-    """The `affinities` of the bound volumes of a Pod, and its `delayed` claims in serving order."""
+    """A Pod's volume needs: the node affinities of its bound volumes, and its claims still to bind."""
 
     affinities: tuple[Reach, ...]
     delayed: tuple[DelayedClaim, ...]
@@ -55,7 +55,7 @@ class VolumeDemand(NamedTuple):
 
 
 class VolumeBinding(ClaimPlugin[VolumeDemand], ClaimScore):
-    """Source: kube-scheduler 1.37, VolumeBinding."""
+    """Filters and scores nodes by whether they can provide a Pod's volumes, as in kube-scheduler 1.37."""
 
     name = "VolumeBinding"
     cause = "volumes"
@@ -118,7 +118,7 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         return [_require_usable_claim(self._objects, pod, use) for use in uses]
 
     def _unbound_claims_by_key(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
-        """Return the unbound `claims` by key, in serving order."""
+        """Return the unbound PersistentVolumeClaims by key, in the order in which they get volumes."""
         delayed = [(claim.key, self._to_delayed_claim(claim)) for claim in claims if not claim.is_bound]
         return dict(sorted(delayed, key=lambda item: claim_sort_key(item[1])))
 
@@ -223,7 +223,7 @@ def nodes_reaching_all_volumes(affinities: Iterable[Reach], columns: NodeColumns
 
 
 def _group_equivalent_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
-    """The sets of two or more nodes that agree in the labels `keys` and in all `marks`."""
+    """Group nodes that have equal values for the given labels and masks. Omit groups of one node."""
     sets = np.zeros(len(columns), dtype=np.intp)
     for codes in (
         *(mark.astype(np.intp) for mark in marks),

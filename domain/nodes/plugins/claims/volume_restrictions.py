@@ -32,7 +32,7 @@ class ExclusiveUse(NamedTuple):
 
 
 class VolumeRestrictions(ClaimPlugin[ExclusiveUse]):
-    """Source: kube-scheduler 1.37, VolumeRestrictions."""
+    """Checks for inline disks and ReadWriteOncePod claims already in use, as in kube-scheduler 1.37."""
 
     name = "VolumeRestrictions"
     cause = "volumes"
@@ -56,7 +56,7 @@ class _RestrictionsCycle(VolumeUsersCycle[ExclusiveUse]):
 
 
 def disk_conflicts(disks: Iterable[InlineDisk], pods: Mapping[str, VolumeNeeds]) -> list[tuple[str, str]]:
-    """The names of those `disks` which one of `pods` cannot share, each with the key of that Pod."""
+    """Return (disk name, Pod key) for each given disk that another Pod uses, unless both only read."""
     return [
         (disk.name, key)
         for disk in disks

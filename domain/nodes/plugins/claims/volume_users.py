@@ -10,7 +10,7 @@ from ganger.domain.volumes.objects import VolumeObjects
 
 
 class VolumeUsersCycle(ClaimCycle[D]):
-    """Base for plugins that read other Pods' volumes in a cycle. It stores only changes to `cluster`."""
+    """Base for plugins that read other Pods' volumes. Tracks the Pods added or removed in a cycle."""
 
     def __init__(self, cluster: ClaimCluster) -> None:
         self.cluster = cluster

@@ -24,7 +24,7 @@ Zones: TypeAlias = tuple[Requirement, ...]
 
 
 class VolumeZone(ClaimPlugin[Zones]):
-    """Source: kube-scheduler 1.37, VolumeZone."""
+    """Filters out nodes outside the zone or region of a Pod's volumes, as in kube-scheduler 1.37."""
 
     name = "VolumeZone"
     cause = "volumes"

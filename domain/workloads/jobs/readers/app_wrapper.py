@@ -40,7 +40,7 @@ class _Component(NamedTuple):
 
 
 class AppWrapperReader(GeneralReader):
-    """Reads an AppWrapper. Until it has made its components, their `readers` give its Pods."""
+    """Reads an AppWrapper. Until its components are created, its Pods come from their templates."""
 
     is_managed_by_kueue = True
 
@@ -75,7 +75,7 @@ class AppWrapperReader(GeneralReader):
         return name_spec_and_status(manifest)[2].text("phase") in ("", "Suspended")
 
     def _read_components(self, manifest: Mapping[str, Any]) -> list[_Component]:
-        """Return those that make Pods. A ValueError has the field's path as the user wrote the job."""
+        """Parse the components that create Pods. Raise ValueError with the path of an invalid field."""
         name, components = name_spec_and_status(manifest)[0], []
         whole = ManifestSection(manifest if _WRAPPED in manifest else self._build_wrapped_field(manifest))
         for index, entry in enumerate(whole.items_of(_WRAPPED)):
@@ -114,7 +114,7 @@ class AppWrapperReader(GeneralReader):
         return self._build_wrapped_field(msgspec.json.decode(text)) if b'"components"' in bytes(text) else {}
 
     def _build_wrapped_field(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
-        """The field `wrapped`. A component that is not understood has an empty entry."""
+        """Build the field `wrapped`, a trimmed copy of each component. An unknown component is empty."""
         components = _value_at_path(manifest, ".spec.components")
         return {_WRAPPED: list(map(self._trim_component, components))} if isinstance(components, list) else {}
 
@@ -144,7 +144,7 @@ def _retained_component_fields(declared: ReadKind) -> Fields:
 
 
 def _declared_pod_sets(component: Any, declared: Any) -> Iterator[dict[str, Any]]:
-    """The Pods that its user has declared for a component."""
+    """Yield the replicas and the Pod template of each entry in a component's `podSets`."""
     for each in declared if isinstance(declared, list) else ():
         yield {
             "replicas": _value_at_path(each, ".replicas"),
@@ -163,7 +163,7 @@ def _value_at_path(value: Any, path: str) -> Any:
 
 
 def _roles_with_unique_names(components: Sequence[Sequence[PodRole]]) -> tuple[PodRole, ...]:
-    """The roles of all components. They have no path, since the trimmed AppWrapper lacks their templates."""
+    """Merge the Pod roles of all components, numbering duplicate names and dropping template paths."""
     names = Counter(role.name for roles in components for role in roles)
     return tuple(
         role._replace(name=role.name if names[role.name] == 1 else f"{role.name}-{index}", path=())

@@ -55,9 +55,9 @@ class ReplicaSetReader(JobReader):
 
 
 class DeploymentReader(ReplicaSetReader):
-    """Reads a Deployment. In a rollout, it wants the Pods of all its ReplicaSets.
+    """Reads a Deployment. During a rollout, the Pods of all its ReplicaSets count as desired.
 
-    The Pods that it lacks have the new template.
+    Missing Pods are assumed to use the new template.
     """
 
     declared = ReadKind(
@@ -79,7 +79,7 @@ class DeploymentReader(ReplicaSetReader):
     rolls_out = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse a Deployment. A paused one still scales its ReplicaSets, but makes no first one."""
+        """Parse a Deployment. It counts as suspended only if it is paused and has no replicas yet."""
         _, spec, status = name_spec_and_status(manifest)
         suspended = () if status.number("replicas", 0) else spec.path_if_true("paused")
         return super().parse_job(manifest)._replace(suspended=suspended, rolling=_rolling_update_limits(spec))
@@ -90,7 +90,7 @@ class DeploymentReader(ReplicaSetReader):
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """Count the missing Pods. Without its ReplicaSets, only a condition shows a refused surge."""
+        """Count the missing Pods. If no ReplicaSet was read, ReplicaFailure means at least one."""
         (role,) = unfilled_roles(facts.roles, list(filter(is_active, pods)))
         of_children = sum(each.number for child in children for each in child.missing or ())
         if not any(map(is_active, pods)):
@@ -104,7 +104,7 @@ class DeploymentReader(ReplicaSetReader):
 
 
 def _rolling_update_limits(spec: ManifestSection) -> RollingUpdateLimits | None:
-    """Return None if the Deployment is paused or recreates its Pods. Source: ResolveFenceposts."""
+    """Return a Deployment's rollout limits; None if paused or Recreate. Source: ResolveFenceposts."""
     if spec.path_if_true("paused") or spec.at("strategy").text("type") == "Recreate":
         return None
     replicas, limits = spec.number("replicas", 1), spec.at("strategy", "rollingUpdate")
@@ -115,7 +115,7 @@ def _rolling_update_limits(spec: ManifestSection) -> RollingUpdateLimits | None:
 
 
 def _rollout_limit_in_hundredths(limits: ManifestSection, name: str, replicas: int) -> int:
-    """A number of Pods or a percentage of `replicas`, in hundredths of a Pod."""
+    """Convert `maxSurge` or `maxUnavailable`, a count or a percentage, to a number of Pods times 100."""
     if not isinstance(value := limits.fields.get(name, "25%"), str):
         return 100 * limits.number(name, 0)
     if not (value.endswith("%") and value[:-1].isdecimal()):
@@ -153,7 +153,11 @@ class StatefulSetReader(ReplicaSetReader):
     in_the_way = "its Pods that wait"
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse it. Pods without devices count as lone replicas if they start in order or have claims."""
+        """Parse a StatefulSet.
+
+        Its Pods count as independent replicas, not as a gang, if they request no devices and either start in
+        order or have volume claim templates.
+        """
         name, spec, status = name_spec_and_status(manifest)
         is_partial = spec.at("updateStrategy", "rollingUpdate").number("partition", 0) > 0
         is_parallel = spec.text("podManagementPolicy") == "Parallel"

@@ -47,7 +47,7 @@ WORKFLOW: Final = ReadKind(
 
 
 class WorkflowReader(GeneralReader):
-    """Reads an Argo Workflow. A refused Pod shows only in the status of its step, in no condition."""
+    """Reads an Argo Workflow, which reports a rejected Pod only in the status of the Pod's step."""
 
     can_be_queued = False
     unknown_pods = "the Pods of its steps were not checked"

@@ -91,19 +91,22 @@ def read_job_counts(job: Mapping[str, Any]) -> BatchJobCounts:
 
 
 def missing_pod_count(spec: ManifestSection, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
-    """Count the Pods that a Job lacks. `counted` are its status' successes: late, but of deleted Pods too."""
+    """Return how many more active Pods a Job needs.
+
+    `counted` is `status.succeeded`, which lags behind but includes deleted Pods.
+    """
     succeeded = max(counted, sum(pod.phase == "Succeeded" for pod in pods))
     return max(0, parallel_pod_count(spec, succeeded, given_up) - sum(map(is_active, pods)))
 
 
 def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
-    """Return how the Job `name` names and labels its Pods. Real names end in a random suffix."""
+    """Return the name and label patterns for a Job's Pods, without the real names' random suffix."""
     index = [("batch.kubernetes.io/job-completion-index", "{index}")] if is_indexed else []
     return PodNaming(f"{name}-{{index}}", tuple(index))
 
 
 def _explicit_min_count(spec: ManifestSection) -> int | None:
-    """The minCount of a Job's own gang; None if it has none, or one that follows its parallelism."""
+    """Return the gang `minCount` that a Job's `spec.scheduling` sets explicitly, or None."""
     is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
     return gang_minimum(spec) if is_stated else None
 
@@ -137,7 +140,7 @@ class BatchJobReader(JobReader):
         name, spec, status = name_spec_and_status(manifest)
         number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
         suspended = spec.path_if_true("suspend")
-        manager, ready = spec.unusual_managed_by(*self.managers), status.number("ready", 0)
+        manager, ready = spec.non_default_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
         role = spec.build_pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
@@ -178,7 +181,7 @@ class BatchJobReader(JobReader):
 
 
 class CronJobReader(JobReader):
-    """Reads a CronJob, which is judged by its Jobs that have not ended, else by its last one."""
+    """Reads a CronJob. Only its unfinished Jobs count, or its latest Job if all have finished."""
 
     declared = with_unchecked_fields(
         ReadKind(
@@ -227,7 +230,7 @@ class CronJobReader(JobReader):
 
 
 def has_last_run_succeeded(cron_job: Mapping[str, Any]) -> bool:
-    """Compare the times in the CronJob's status. Raise ValueError if one is invalid."""
+    """Whether a CronJob has succeeded since it was last scheduled. Raise ValueError for a bad time."""
     status = ManifestSection(cron_job).at("status")
     succeeded = status.time("lastSuccessfulTime")
     return succeeded is not None and succeeded >= (status.time("lastScheduleTime") or 0)

@@ -115,13 +115,13 @@ class JobKindReader(JobReader):
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """Count the missing Pods. Raise ValueError if a path finds nothing: declaration or job is wrong."""
+        """Count the missing Pods. Raise ValueError if a path in the JobKind matches nothing in the job."""
         if any(role.template is None for role in facts.roles) and facts.unchecked:
             raise ValueError("; ".join(facts.unchecked))
         return super().missing_pods(manifest, facts, pods, children)
 
     def _find_roles(self, job: ManifestSection) -> tuple[list[_FoundRole], list[str]]:
-        """Return the roles, and the paths that find none. A role belongs to the first path that finds it."""
+        """Return the job's roles, and the JobKind paths that match no role. The first match wins."""
         roles: dict[tuple[object, ...], _FoundRole] = {}
         not_found = []
         for role in self.declaration.spec.roles:
@@ -140,7 +140,7 @@ class JobKindReader(JobReader):
         return _roles_with_unique_names(list(roles.values())), not_found
 
     def _counts_as_role(self, job: ManifestSection, section: ManifestSection, role: RoleDeclaration) -> bool:
-        """Return False for a role without a template whose absence is no error of the job."""
+        """Whether a section is a role. False only for an optional role that has no Pod template."""
         template = _DeclaredField.from_path(section, role.template, job)
         is_alone = EACH_VALUE not in role.path and role.if_missing == "Skip"
         return not is_alone or template.section.fields.get(template.name) is not None
@@ -176,7 +176,7 @@ class JobKindReader(JobReader):
 
 
 class _DeclaredField(NamedTuple):
-    """The field `name` of `section`. An empty path leads to one that is never set."""
+    """A field of a job that a path in a JobKind points to. An empty path gives an unset field."""
 
     section: ManifestSection
     name: str
@@ -207,7 +207,7 @@ class _DeclaredField(NamedTuple):
 
 
 def _sections_at(start: ManifestSection, steps: Sequence[str]) -> Iterator[ManifestSection]:
-    """Yield the objects that a path finds: the values of a map by their keys, and a list in its order."""
+    """Yield the manifest sections that match a path with wildcards: maps sorted by key, lists in order."""
     if not steps:
         yield start
         return
@@ -231,7 +231,7 @@ def _roles_with_unique_names(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
 
 
 def _gang_minimum(stated: int | None, roles: Sequence[_FoundRole]) -> int | None:
-    """Return the larger of the job's own minimum and the sum of those of its roles; None for all Pods."""
+    """Return the larger of the job's minimum and the sum of its roles' minimums; None if none is set."""
     if all(each.least is None for each in roles):
         return stated
     least = (each.pods.number if each.least is None else min(each.least, each.pods.number) for each in roles)

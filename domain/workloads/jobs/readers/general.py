@@ -83,7 +83,7 @@ class GeneralReader(JobReader):
         return False
 
     def _operator_status(self, status: ManifestSection) -> OperatorStatus | None:
-        """Return a condition that reports a fault; else one which reports that the job is not ready."""
+        """Report the first condition that shows a fault, else one that shows the job unready, or None."""
         unready = None
         for each in status.items_of("conditions"):
             name, value, reason = each.text("type"), each.text("status"), each.text("reason")
@@ -101,7 +101,10 @@ class GeneralReader(JobReader):
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """Return what its children lack. An empty result counts only if they have all its active Pods."""
+        """Return the Pods that the job's child objects lack; None if that is unknown.
+
+        The result is empty only if children with known counts own all of the job's active Pods.
+        """
         is_known = facts.roles and all(role.template for role in facts.roles)
         if is_known and not children and self.has_created_no_children(manifest):
             return super().missing_pods(manifest, facts, pods, children)

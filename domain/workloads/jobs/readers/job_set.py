@@ -40,7 +40,7 @@ UNCHECKED_PATHS: Final = (".spec.volumeClaimPolicies", ".spec.replicatedJobs[*].
 
 
 class JobSetReader(JobReader):
-    """Reads a JobSet. A replicated job that waits until another is complete is not wanted before."""
+    """Reads a JobSet. A replicated job counts no Pods until the jobs it needs Complete have finished."""
 
     declared = with_unchecked_fields(
         ReadKind(
@@ -108,7 +108,7 @@ class JobSetReader(JobReader):
             ):
                 unchecked.append(f"the nodes that its annotation {BY_NODE_SELECTOR} selects were not checked")
             roles.append(pods)
-        manager = spec.unusual_managed_by(*self.managers)
+        manager = spec.non_default_managed_by(*self.managers)
         ready = sum(each.number("ready", 0) for each in status.items_of("replicatedJobsStatus"))
         runs = manager and 0 < begun - sum(succeeded.values()) <= ready
         return JobFacts(
@@ -137,7 +137,7 @@ class JobSetReader(JobReader):
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """Count the missing Pods by Job, named `JOBSET-ROLE-INDEX`. A Job that was read knows best."""
+        """Sum the missing Pods of each role's Jobs, using a child Job's own count if it was read."""
         name, spec, status = name_spec_and_status(manifest)
         missing = []
         for each, role in zip(spec.items_of("replicatedJobs"), facts.roles, strict=True):
@@ -164,12 +164,12 @@ class JobSetReader(JobReader):
 
 
 def is_follower_pod_refusal(message: str) -> bool:
-    """Whether JobSet's webhook only waits for the first Pod of a Job. Source: JobSet 0.12, pod_webhook.go."""
+    """Whether JobSet's webhook (0.12, pod_webhook.go) rejected a Pod only as its leader has no node yet."""
     return "follower pod node selector" in message or "leader pod not yet scheduled" in message
 
 
 def _pod_naming(name: str, job: ManifestSection) -> PodNaming:
-    """Return how the Pods of the Jobs `name` are named and labelled. They are indexed by default."""
+    """Return the name and label patterns for the Pods of a replicated job, which is Indexed by default."""
     naming = job_pod_naming(name, is_indexed=job.text("completionMode") != "NonIndexed")
     of_job = (JOB_NAME, name), ("job-name", name), ("jobset.sigs.k8s.io/job-index", "{unit}")
     return naming._replace(labels=(*of_job, *naming.labels), size=parallel_pod_count(job))
@@ -188,7 +188,7 @@ def _creation_order(whole: ManifestSection, replicated: Sequence[ManifestSection
 
 
 def _exclusive_topology(whole: ManifestSection, replicated: ManifestSection) -> str:
-    """The label of nodes by which JobSet's webhook separates these Jobs; empty if it does not."""
+    """Return the node label key for a replicated job's exclusive placement by affinity; empty if none."""
     places = _annotations_of(whole, replicated)
     if any(BY_NODE_SELECTOR in each.fields for each in places):
         return ""

@@ -38,7 +38,7 @@ class MPIJobReader(JobKindReader):
         return super().parse_job(manifest)._replace(order=_LAUNCHER_LAST if waits else None)
 
     def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
-        """Return either operator for version v1, since the training-operator runs those MPIJobs too."""
+        """Return the name pattern of the operator. For v1, it also matches the training-operator."""
         is_v1 = (manifest or {}).get("apiVersion") == "kubeflow.org/v1"
         return (
             OperatorSignature("(?:mpi|training)-operator") if is_v1 else super().operator_signature(manifest)

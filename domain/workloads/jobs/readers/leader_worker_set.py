@@ -126,7 +126,7 @@ class LeaderWorkerSetReader(JobReader):
 
 
 def _with_claims_and_group_size(role: PodRole, group: ManifestSection, naming: PodNaming) -> PodRole:
-    """Add what the controller gives each Pod of a `group`: its claims, and the size of the group."""
+    """Add the volume claims and the group size annotation to a role's template, as the controller does."""
     template = ManifestSection(role.template or {}, role.path)
     notes = {**template.at("metadata", "annotations").fields, _SIZE: str(group.number("size", 1))}
     metadata = {**template.at("metadata").fields, "annotations": notes}
@@ -136,7 +136,7 @@ def _with_claims_and_group_size(role: PodRole, group: ManifestSection, naming: P
 
 
 def _creation_order(whole: ManifestSection) -> CreationOrder | None:
-    """Return when workers are created, if only after their leader. Source: LWS 0.10, pod_controller.go."""
+    """Return the rule that makes workers wait for their leader, or None (LWS 0.10, pod_controller.go)."""
     is_exclusive = EXCLUSIVE_GROUPS in whole.at("metadata", "annotations").fields
     if whole.at("spec").text("startupPolicy") != "LeaderReady":
         return _LEADER_BOUND if is_exclusive else None

@@ -68,7 +68,7 @@ _SUBMIT: Final = {
 
 
 def _unchecked_paths_below(cluster: str) -> list[str]:
-    """Return the paths below a `cluster` spec that add a claim, a head, a container or a rule for nodes."""
+    """Return the paths of the RayCluster fields that affect its Pods, but that ganger does not check."""
     paths = (
         "gcsFaultToleranceOptions.storage",
         "gcsFaultToleranceOptions.activePassiveHeadOptions.enabled",
@@ -79,7 +79,7 @@ def _unchecked_paths_below(cluster: str) -> list[str]:
 
 
 def _ray_container_fields(role: PodRole, *names: str) -> dict[str, Any]:
-    """Return these fields of the container that runs Ray, which is the first."""
+    """Return the named fields of the Ray container, which is the first in the role's Pod template."""
     first = ManifestSection(role.template or {}).at("spec").items_of("containers")[0].fields
     return {name: first[name] for name in names if name in first}
 
@@ -120,7 +120,7 @@ def _cluster_roles(spec: ManifestSection, labels: Mapping[str, str]) -> tuple[Po
 def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodRole, ...]:
     """Return the head, workers and submitter of a RayJob.
 
-    An API server defaults the mode, so a job with a status lacks the mode only if it was trimmed.
+    The API server defaults `submissionMode`. If a job with a status lacks it, no submitter is assumed.
     """
     if "rayClusterSpec" not in spec.fields:
         return ()
@@ -137,7 +137,7 @@ def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodR
 
 
 def _autoscaled_group_clauses(spec: ManifestSection) -> tuple[str, ...]:
-    """Return a clause for each group of a cluster that has no Pod until the autoscaler adds one."""
+    """Return a "not checked" note for each worker group that has no Pods until the autoscaler adds them."""
     groups = spec.items_of("workerGroupSpecs") if spec.path_if_true("enableInTreeAutoscaling") else ()
     return tuple(
         f"its worker group {each.text('groupName')} gets Pods only from the autoscaler, and was not checked"
@@ -148,13 +148,13 @@ def _autoscaled_group_clauses(spec: ManifestSection) -> tuple[str, ...]:
 
 
 def _minimum_pod_count(spec: ManifestSection) -> int:
-    """The head, and the workers below which no autoscaler goes."""
+    """Return a RayCluster's smallest number of Pods: the head plus the workers at `minReplicas`."""
     groups = (each for each in spec.items_of("workerGroupSpecs") if not each.path_if_true("suspend"))
     return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
 
 
 def _kueue_errors_for_ray_cluster(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
-    """Yield what Kueue refuses of the cluster at `path`. Source: Kueue 0.19, raycluster/common.go."""
+    """Yield Kueue's webhook errors for a RayCluster spec. Source: Kueue 0.19, raycluster/common.go."""
     spec, notes = ManifestSection(manifest).at(*path), ManifestSection(manifest).at("metadata", "annotations")
     if (scaled := spec.path_if_true("enableInTreeAutoscaling")) and notes.fields.get(_ELASTIC) != "true":
         rule = f'Kueue allows it only in an elastic job, which has the annotation {_ELASTIC}: "true"'
@@ -214,7 +214,7 @@ class RayClusterReader(JobReader):
         return JobFacts(
             roles,
             suspended=spec.path_if_true("suspend"),
-            manager=spec.unusual_managed_by(_OPERATOR),
+            manager=spec.non_default_managed_by(_OPERATOR),
             is_autoscaled=bool(spec.path_if_true("enableInTreeAutoscaling")),
             unchecked=_autoscaled_group_clauses(spec),
             enough_to_work=_minimum_pod_count(spec),
@@ -225,7 +225,7 @@ class RayClusterReader(JobReader):
 
 
 class RayServiceReader(GeneralReader):
-    """Reads a RayService. Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
+    """Reads a RayService. Until its RayCluster exists, its Pods come from `rayClusterConfig`."""
 
     name_label = _ORIGIN
     is_managed_by_kueue = True
@@ -242,7 +242,7 @@ class RayServiceReader(GeneralReader):
         )
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse a RayService. Kueue suspends `rayClusterConfig`; later, only the RayCluster shows it."""
+        """Parse a RayService. Kueue's `rayClusterConfig.suspend` counts only until a RayCluster exists."""
         general, cluster = (
             super().parse_job(manifest),
             ManifestSection(manifest).at("spec", "rayClusterConfig"),
@@ -296,7 +296,7 @@ class RayJobReader(JobReader):
     ends = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Parse a RayJob. One that selects an existing cluster has no role."""
+        """Parse a RayJob. If it runs on an existing RayCluster, the result has no Pod roles."""
         _, spec, status = name_spec_and_status(manifest)
         phase, suspended = status.text("jobDeploymentStatus"), spec.path_if_true("suspend")
         has_failed = phase in ("Failed", "ValidationFailed") or (
@@ -321,7 +321,7 @@ class RayJobReader(JobReader):
             deadline=None
             if suspended
             else status.time_after_start(spec.number("activeDeadlineSeconds", None)),
-            manager=spec.unusual_managed_by(_OPERATOR),
+            manager=spec.non_default_managed_by(_OPERATOR),
             unchecked=_autoscaled_group_clauses(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
         )
 
@@ -340,7 +340,7 @@ class RayJobReader(JobReader):
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """Count the missing Pods by the RayCluster: the autoscaler changes its replicas, not the job's."""
+        """Count the missing Pods from the child RayCluster, whose replicas the autoscaler may change."""
         if not facts.roles:
             return None
         jobs = [child for child in children if child.part.ref.kind == "Job"]

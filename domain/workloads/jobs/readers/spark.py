@@ -72,7 +72,7 @@ def unread_spark_conf_field(_name: str, text: bytes | msgspec.Raw) -> dict[str, 
 
 
 def with_spark_conf(spec: ManifestSection) -> ManifestSection:
-    """`spec` with the values of `sparkConf` in the fields that it leaves out."""
+    """Fill the unset fields of a SparkApplication's spec from the equivalent `sparkConf` properties."""
     conf = spec.at("sparkConf")
     for name, path in _FIELDS.items():
         if name in conf.fields:
@@ -218,7 +218,7 @@ def _will_be_resubmitted(state: str, policy: ManifestSection, status: ManifestSe
 
 
 def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) -> PodRole:
-    """Compose the driver or the executors. A role with a Pod template, which Spark merges, gets none."""
+    """Build the PodRole of the driver or the executors. A custom Pod template makes its Pods unknown."""
     pod, marks = spec.at(role), {"spark-role": role}
     if pod.at("template").fields:
         return PodRole(role, number, None, (), tuple(marks.items()))
@@ -252,7 +252,7 @@ def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) 
 
 
 def _total_memory_mib(spec: ManifestSection, pod: ManifestSection) -> int:
-    """The heap and its overhead, which is a larger share for Python and R."""
+    """Return a Spark Pod's heap plus memory overhead in MiB. Python and R get more overhead by default."""
     heap = _parse_size_mib(pod, "memory") or 1024
     factor = spec.text("memoryOverheadFactor") or ("0.4" if spec.text("type") in ("Python", "R") else "0.1")
     if not re.fullmatch(r"\d{0,3}\.?\d{1,9}", factor):
@@ -262,7 +262,7 @@ def _total_memory_mib(spec: ManifestSection, pod: ManifestSection) -> int:
 
 
 def _parse_size_mib(pod: ManifestSection, field: str) -> int | None:
-    """A size as Java writes it, such as `512m` or `2g`."""
+    """Parse a JVM memory size, such as `512m` or `2g`, into MiB; None if the field is unset."""
     if not pod.text(field):
         return None
     found = _SIZE.fullmatch(pod.text(field))

@@ -128,7 +128,7 @@ class TrainJobReader(JobReader):
             suspended=spec.path_if_true("suspend"),
             succeeded=status.first_true_condition(self.controller, "Complete"),
             failed=status.first_true_condition(self.controller, "Failed"),
-            manager=spec.unusual_managed_by(*self.managers),
+            manager=spec.non_default_managed_by(*self.managers),
         )
         if _RUNTIME not in manifest:
             unread = "the templates of its Pods are in its runtime, which was not read"
@@ -180,7 +180,7 @@ def _runtime_ref(train_job: Mapping[str, Any]) -> Ref:
 
 
 def _build_job_set(train_job: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the JobSet that the controller makes of a completed TrainJob."""
+    """Build the JobSet that the controller would create from a TrainJob and its attached runtime."""
     name, spec, _ = name_spec_and_status(train_job)
     runtime = ManifestSection(train_job).at(_RUNTIME, "spec")
     template = _strategic_merge(
@@ -213,7 +213,7 @@ def _ancestor_step_of(job: ManifestSection) -> str:
 def _size_patch(
     job: ManifestSection, trainer: ManifestSection, policy: ManifestSection, *, is_worker: bool
 ) -> dict[str, Any]:
-    """Return the patch by which a replicated `job` gets its size, and its container that of the `trainer`."""
+    """Return the patch that applies the trainer's node count, resources and image to a replicated job."""
     is_trainer, is_mpi = _ancestor_step_of(job) == "trainer", "mpi" in policy.fields
     launcher_is_node = bool(policy.at("mpi").path_if_true("runLauncherAsNode"))
     size = job.at("template", "spec").number("parallelism", 1)
@@ -237,7 +237,7 @@ def _size_patch(
 
 
 def _strategic_merge(value: Any, patch: Any, field: str = "") -> Any:
-    """Return `value`, which is in `field`, after a strategic merge patch."""
+    """Return `value` after a strategic merge patch. The name of its `field` selects a list's merge key."""
     if isinstance(value, Mapping) and isinstance(patch, Mapping):
         return {
             **value,

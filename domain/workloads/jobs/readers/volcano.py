@@ -75,7 +75,7 @@ class VolcanoJobReader(JobReader):
 
 
 def _task_role(name: str, spec: ManifestSection, task: ManifestSection, index: int) -> PodRole:
-    """Return the Pods of a task. The scheduler and the priority of the Job are their defaults."""
+    """Build the PodRole of a task. Its scheduler and PriorityClass default to those of the Volcano Job."""
     called = task.text("name") or f"default{index}"
     role = task.build_pod_role(
         called,

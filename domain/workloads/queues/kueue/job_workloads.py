@@ -40,10 +40,10 @@ _RAY: Final = "ray.io"
 
 
 class JobWorkload(NamedTuple):
-    """The `workload` of a job, which `is_stored` unless Kueue has yet to make it.
+    """A job's Kueue Workload: an existing one if `is_stored`, else the one that Kueue would create.
 
-    `stops` come before all stops of the model: its WorkloadPriorityClass is missing, or an object that
-    counts is not understood.
+    `stops` are obstacles to admission, such as a missing WorkloadPriorityClass or an invalid object. They
+    take precedence over the obstacles that the quota model finds.
     """
 
     workload: KueueWorkload
@@ -52,10 +52,10 @@ class JobWorkload(NamedTuple):
 
 
 def workload_of(state: State, job: JobView) -> JobWorkload | None:
-    """Return the Workload of `job`; None if it has no Workload and names no queue.
+    """Return a job's existing or predicted Kueue Workload; None if it has none and names no queue.
 
-    A Workload without quota follows the edits of its job: of the queue, the priority class, the size and the
-    templates. One that is not stored is the newest in its queue.
+    Until quota is reserved, the Workload reflects edits of the job's queue, priority class, size and
+    templates. A predicted Workload counts as the newest in its queue.
     """
     reading = kueue_reading(state)
     stored = _find_stored_workload(reading, job)
@@ -81,7 +81,7 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
 
 
 def queue_named_by(part: JobPart) -> str:
-    """The LocalQueue in the label of an object; empty if it has none."""
+    """Return the LocalQueue in an object's `kueue.x-k8s.io/queue-name` label; empty if it has none."""
     return _label_value(part, QUEUE_LABEL)
 
 
@@ -106,7 +106,7 @@ def _build_empty_workload(state: State, top: JobPart) -> KueueWorkload:
 def _current_pod_sets(
     state: State, top: JobPart, workload: KueueWorkload, stored: StoredWorkload | None, stops: list[QueueStop]
 ) -> tuple[KueuePodSet, ...]:
-    """Return the pod sets of `workload`, each rebuilt if the job differs from the `stored` Workload."""
+    """Return a Workload's PodSets, updated to match the job's current Pod templates and counts."""
     reading, roles = kueue_reading(state), _roles_needing_quota(top)
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
@@ -146,7 +146,10 @@ def _roles_needing_quota(top: JobPart) -> Sequence[PodRole]:
 
 
 def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Add the containers that only the spec `counted` has: not each Kueue counts those of KubeRay."""
+    """Add to a Pod template the containers that only the Workload's Pod spec (`counted`) has.
+
+    Not every version of Kueue counts the sidecars that KubeRay adds.
+    """
     spec = ManifestSection(template).at("spec")
     names = {each.text("name") for each in spec.items_of("containers")}
     added = (
@@ -172,7 +175,7 @@ def _pod_set_of_role(top: JobPart, role: PodRole, template: ManifestSection) -> 
 def _workload_priority(
     state: State, top: JobPart, stored: StoredWorkload | None, stops: list[QueueStop]
 ) -> int:
-    """Use the WorkloadPriorityClass, else the first PriorityClass of the Pods, else the default class."""
+    """Return the value of the WorkloadPriorityClass, else of the Pods' or the default PriorityClass."""
     reading, named = kueue_reading(state), _label_value(top, PRIORITY_LABEL)
     if stored is not None and named in ("", stored.priority_class):
         return stored.workload.priority

@@ -44,11 +44,12 @@ are dropped when they outnumber those of the State that is read."""
 
 
 class ParsedKueueObjects:
-    """Kueue's objects in a State at one position. Get it from `kueue_reading`.
+    """The parsed Kueue objects of a State. Get the cached instance from `kueue_reading`.
 
-    `faults` are the objects that are invalid, which `objects` lacks, and those of an unknown API version,
-    which it has. `excluded` are resources that Kueue was seen not to count, and `replaced` those that it was
-    seen to count as others. `levels` are those of each Topology, `priorities` the WorkloadPriorityClasses.
+    `faults` lists invalid objects, which are left out, and objects of an unknown API version, which are still
+    used. `excluded` are resources that Kueue ignores, and `replaced` are resources that it converts to
+    others, both inferred from Workloads. `levels` has each Topology's levels, and `priorities` the value of
+    each WorkloadPriorityClass.
     """
 
     def __init__(self, state: State) -> None:
@@ -89,7 +90,7 @@ class ParsedKueueObjects:
     def with_counted_requests(
         self, state: State, namespace: str, pods: KueuePodSet, spec: Mapping[str, Any]
     ) -> KueuePodSet:
-        """`pods`, whose template has `spec`, with the requests that Kueue would count."""
+        """Return a PodSet with its requests adjusted for LimitRanges, overhead and excluded resources."""
         if namespace not in self._limit_ranges:
             found = manifests_of_kind(state, LIMIT_RANGE, namespace)
             self._limit_ranges[namespace] = [
@@ -138,7 +139,7 @@ class ParsedKueueObjects:
         return (*stops, *(QueueStop("notModelled", "Workload", workload.key, *each) for each in unmodelled))
 
     def missing_object_stop(self, kind: str, name: str) -> QueueStop:
-        """Return the stop for an object that does not exist, or else was not read."""
+        """Return the admission obstacle for an object that does not exist, or that was not read."""
         return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
 
     def _read_all_of_kind(
@@ -199,7 +200,7 @@ def has_cluster_queues(state: State) -> bool:
 
 
 def invalid_object_stop(kind: str, key: str, error: str) -> QueueStop:
-    """Return the stop for an invalid object. `error` begins with the field, as those of a Section do."""
+    """Return an admission obstacle for an invalid object, from an error of the form `FIELD: RULE`."""
     field, _, rule = error.partition(": ")
     return QueueStop("notModelled", kind, key, field, rule)
 
@@ -217,7 +218,7 @@ def _parse_object(
 
 
 def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, QueueSortKey]:
-    """Sort last the Workload that stands for a job with several, such as slices: the last that waits."""
+    """Return a key that sorts a job's current Workload last: unfinished, waiting, latest in the queue."""
     workload = stored.workload
     return not workload.finished, workload.reservation is None, queue_sort_key(workload)
 
@@ -227,7 +228,7 @@ def _has_fair_sharing_status(whole: ManifestSection) -> bool:
 
 
 def _infer_uncounted_resources(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], frozenset[str]]:
-    """The resources that a template states and Kueue did not count: without others in their place, and with.
+    """Infer from Workloads which resources Kueue excludes from quota, and which it converts to others.
 
     A resource that Kueue counted for any Workload is in neither set.
     """
@@ -244,10 +245,11 @@ def _infer_uncounted_resources(stored: Mapping[str, StoredWorkload]) -> tuple[fr
 
 
 def _unread_kinds(state: State) -> Iterator[str]:
-    """The kinds of which objects may be lacking.
+    """Yield the kinds that Kueue depends on and whose objects may not all have been read.
 
-    A saved list shows no kind without objects, and many clusters have no Cohort or no Workload. So beside
-    saved queues these count as read, unless a Job has started in a queue and therefore has a Workload.
+    A saved file cannot show that a kind has no objects, and many clusters have no Cohorts or Workloads. So
+    both kinds count as read if the file has ClusterQueues. The exception is Workloads, if a queued Job has
+    started and so must have one.
     """
     listed = {name for name, _ in state.listed}
     is_saved = is_kind_read(state, kinds.CLUSTER_QUEUE) and kinds.CLUSTER_QUEUE.name not in listed

@@ -43,7 +43,7 @@ class TopologyRoom:
         )
 
     def room_by_domain(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> dict[str, int]:
-        """Count how many of `pods` fit now into each domain of their required level, by its label value."""
+        """Count how many Pods of a PodSet fit now into each domain of its required topology level."""
         freed = self._capacity_adjustments(TopologyQuestion(workload=workload, flavors={}, counts={}))
         return {
             name: sum(nodes.values())
@@ -58,7 +58,7 @@ class TopologyRoom:
         return room
 
     def room_by_node(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> Iterator[NodeRoom]:
-        """The room for `pods` on each node of `flavor` that they select, on closed nodes too."""
+        """Yield how many Pods of a PodSet fit on each matching node, even an unready or tainted one."""
         freed = self._capacity_adjustments(TopologyQuestion(workload=workload, flavors={}, counts={}))
         for node, domain, is_open in self._selected_nodes(pods, flavor):
             yield NodeRoom(
@@ -66,7 +66,11 @@ class TopologyRoom:
             )
 
     def _capacity_adjustments(self, question: TopologyQuestion) -> _Freed:
-        """Give back what the Pods of absent Workloads use, and take the room of those that lack Pods."""
+        """Return corrections to each node's free resources for a what-if question about topology.
+
+        Add what the Workloads assumed gone use. Subtract what Workloads with quota but no bound Pods will
+        use.
+        """
         members = self._state.members
         gone = {question.workload.key, *question.without, *(each.key for each in question.beside)}
         freed: _Freed = {}
@@ -104,7 +108,7 @@ class TopologyRoom:
                 yield pods, name, min(pods.count, reservation.counts.get(pods.name, pods.count))
 
     def _place_pod_set(self, pods: KueuePodSet, flavor: str, count: int, freed: _Freed) -> bool:
-        """Take room in the smallest domain that has enough, on as few nodes as possible."""
+        """Simulate packing Pods into the smallest domain that fits them all; False if there is none."""
         room = self._node_room_by_domain(pods, flavor, freed)
         enough = [(total, name) for name, nodes in room.items() if (total := sum(nodes.values())) >= count]
         if not enough:
@@ -119,7 +123,7 @@ class TopologyRoom:
     def _node_room_by_domain(
         self, pods: KueuePodSet, name: str, freed: _Freed
     ) -> Mapping[str, Mapping[str, int]]:
-        """Count the `pods` that each node takes, by domain. Without a required level, all are one domain."""
+        """Count the Pods that fit on each node, by domain. With no required level, there is one domain."""
         room: dict[str, dict[str, int]] = {}
         for node, domain, is_open in self._selected_nodes(pods, name):
             if is_open:
@@ -134,7 +138,7 @@ class TopologyRoom:
         )
 
     def _selected_nodes(self, pods: KueuePodSet, name: str) -> Iterator[tuple[NodeFacts, str, bool]]:
-        """Each node of a flavor that `pods` select, its domain, and whether it is open to them."""
+        """Yield (node, domain, is ready and tolerated) for each node of a flavor that a PodSet selects."""
         flavor, level = self._reading.objects.flavors[name], pods.required_topology
         levels = self._reading.levels.get(flavor.topology or "", ())
         if level is not None and level not in levels:

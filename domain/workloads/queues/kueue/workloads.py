@@ -33,11 +33,11 @@ _TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSlic
 
 
 class StoredWorkload(NamedTuple):
-    """A Workload, whose pod sets request only what their templates state.
+    """An existing Kueue Workload, parsed. Its PodSets have the requests written in their templates.
 
-    `specs` are those templates' and `counted` is what Kueue reported that one Pod requests, both by pod set.
-    `owners` are uids. `unmodelled` are fields of it on which Kueue's decision depends, with their values.
-    `replaces` is the key of the slice before it, if its job is elastic and has grown.
+    By PodSet, `specs` has the Pod spec, and `counted` has one Pod's requests as Kueue reported them. `owners`
+    are uids. `unmodelled` lists the fields, with values, that affect admission but that ganger does not
+    evaluate. `replaces` is the key of the previous Workload slice of an elastic job that has grown.
     """
 
     workload: KueueWorkload
@@ -50,7 +50,7 @@ class StoredWorkload(NamedTuple):
 
 
 def read_workload(whole: ManifestSection) -> StoredWorkload:
-    """Parse a Workload. Raise ValueError as a Section does."""
+    """Parse a Kueue Workload. Raise ValueError that names the field if it is invalid."""
     metadata, spec, status = whole.at("metadata"), whole.at("spec"), whole.at("status")
     written = {each.text("name") or "main": each for each in spec.required_items("podSets")}
     done = {each.text("name"): each.number("count", 0) for each in status.items_of("reclaimablePods")}
@@ -91,13 +91,16 @@ def read_workload(whole: ManifestSection) -> StoredWorkload:
 
 
 def admission_gate_annotation(whole: ManifestSection) -> tuple[str, str] | None:
-    """Return the annotation that gates a job or a Workload before its queue, and its value."""
+    """Return the key and value of Kueue's `admission-gated-by` annotation on an object; None if unset."""
     gates = whole.at("metadata", "annotations").text(ADMISSION_GATES)
     return (ADMISSION_GATES, gates) if gates else None
 
 
 def _gating_condition(status: ManifestSection) -> tuple[str, str] | None:
-    """Return the condition that gates it; older records have only that. Source: Kueue 0.19, IsAdmissible."""
+    """Return the type and the reason or status of a condition that bars a Workload from admission.
+
+    Older logs have no other sign of the gate. Source: Kueue 0.19, IsAdmissible.
+    """
     for each in status.items_of("conditions"):
         name, value, reason = map(each.text, ("type", "status", "reason"))
         if (name, value) == ("QuotaReserved", "False") and reason in ("AdmissionGated", "OnHold"):
@@ -119,7 +122,7 @@ def format_claim_names(spec: Mapping[str, Any]) -> str:
 
 
 def build_pod_set(name: str, count: int, spec: ManifestSection) -> KueuePodSet:
-    """`count` Pods with this `spec`, which request what it states. Raises ValueError."""
+    """Build a PodSet from a Pod spec, without LimitRange defaults. Raise ValueError if it is invalid."""
     for container in (*spec.items_of("containers"), *spec.items_of("initContainers"), spec):
         for side in SIDES:
             amounts_in(container.at("resources", side))
@@ -144,7 +147,10 @@ def pod_requests(
     limit_ranges: Sequence[Mapping[str, Any]],
     runtime_class: Mapping[str, Any] | None,
 ) -> dict[str, int]:
-    """Return what one Pod requests. Unlike the API server, Kueue puts a LimitRange default before a limit."""
+    """Return one Pod's requests as Kueue counts them.
+
+    For an unset request, Kueue uses the LimitRange's default. The API server prefers the container's limit.
+    """
     if limit_ranges:
         spec = deepcopy(spec)
     for limit_range in limit_ranges:
@@ -174,7 +180,7 @@ def _read_pod_set(name: str, written: ManifestSection, reclaimable: int) -> Kueu
 def _pod_set_assignments(
     status: ManifestSection, sets: Mapping[str, KueuePodSet]
 ) -> list[tuple[KueuePodSet, int, ManifestSection]]:
-    """Each admitted pod set, with the number of Pods for which its `resourceUsage` was written."""
+    """Return (PodSet, admitted Pod count, assignment) for each of a Workload's `podSetAssignments`."""
     found = []
     for each in status.at("admission").items_of("podSetAssignments"):
         if (pods := sets.get(each.text("name") or "main")) is None:

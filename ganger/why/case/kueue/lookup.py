@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 def queued_workload(case: Case) -> "QueuedWorkload | None":
-    """Return the job's Workload; None if it is not Kueue's, has ended, or no ClusterQueue was read."""
+    """Return the job's Kueue Workload; None if it has none, has ended, or no ClusterQueue was read."""
     if CLUSTER_QUEUE.name not in case.state.read_objects:
         return None
     from ganger.why.case.kueue.queued_workload import build_queued_workload

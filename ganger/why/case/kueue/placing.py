@@ -16,7 +16,7 @@ from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 
 
 def flavors_by_pod_set(queued: QueuedWorkload) -> dict[str, list[str]]:
-    """Return the assigned flavors; for a job that waits, those that it is nearest to getting."""
+    """Return each pod set's assigned ResourceFlavors, or its likeliest ones if the job still waits."""
     admission, groups = queued.admission, queued.queue.groups if queued.queue else ()
     if admission.flavors:
         return {name: sorted(set(each.values())) for name, each in admission.flavors.items()}
@@ -38,7 +38,7 @@ def node_restricting_flavors(queued: QueuedWorkload) -> list[str]:
 
 
 def admission_affects_placement(queued: QueuedWorkload) -> bool:
-    """Return True if the admission decides on which nodes there is room, or for how many Pods."""
+    """Return True if Kueue's admission changes the usable nodes or the Pod count, or preempts jobs."""
     is_partial = any(
         queued.admission.counts.get(each.name, each.count) < each.count for each in queued.workload.pod_sets
     )
@@ -52,7 +52,7 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
     )
 
     def flavor_sort_key(each: FlavorGrade) -> tuple[bool, ...]:
-        """Return a sort key. Of the flavors that a job must wait for, it gets the first once all are free."""
+        """Sort first the flavors that fit if their quota is unused, then the one that Kueue chose."""
         is_given = each.chosen and (each.grade >= FitGrade.PREEMPTS or not each.fits_if_quota_is_unused)
         return not each.fits_if_quota_is_unused, not is_given, each.out is not None
 
@@ -61,7 +61,7 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
 
 
 def flavor_additions_by_pod_set(queued: QueuedWorkload) -> dict[str, QueueAdditions]:
-    """Return the flavors' selectors and tolerations by pod set name and index; one entry if all are equal."""
+    """Return the selectors and tolerations that flavors add, by pod set; under ALL_ROLES if all equal."""
     flavors = flavors_by_pod_set(queued)
     placings = {}
     for index, pods in enumerate(queued.workload.pod_sets):
@@ -100,7 +100,7 @@ def pod_shape_with_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor])
 
 
 def case_after_admission(queued: QueuedWorkload) -> Case:
-    """Return the job's Case without the Pods of its victims, and with only as many Pods as are admitted."""
+    """Return the job's Case as after Kueue admits it: victims deleted, and shrunk if admitted in part."""
     case, admission = queued.case, queued.admission
     if queued.has_reservation or not admission.counts:
         return case

@@ -34,7 +34,7 @@ _RETRY_US: Final = 11 * SECOND
 
 
 class KueueSnapshot:
-    """Kueue's queues at the State and time of `case`, shared by all jobs. Do not change its results."""
+    """Kueue's queues and quota at one moment, shared by all jobs. Its results must not be mutated."""
 
     def __init__(self, case: Case) -> None:
         self._case = case
@@ -67,7 +67,7 @@ class KueueSnapshot:
         return self._nodes[flavor]
 
     def quota_users(self, queue: ClusterQueue, pair: FlavorResource, limit: QuotaNode) -> list[KueueWorkload]:
-        """Return Workloads with quota in `queue`, or in queues that borrow under `limit`; largest first."""
+        """Return the Workloads that use this quota in the queue or borrow in the cohort, largest first."""
         tree = self.quota_tree
         queues = tree.queues_under(limit)
         near = [each for each in queues if each == queue.node or tree.borrowed(each, pair)]
@@ -77,7 +77,7 @@ class KueueSnapshot:
 
     @cached_property
     def last_quota_release_times(self) -> dict[QuotaNode, int]:
-        """Return by cohort root when a Workload there last released quota, in microseconds."""
+        """Return, for each root cohort, when a Workload last released quota, in microseconds."""
         return {root: at for at, root in sorted(self._quota_releases())}
 
     def _quota_releases(self) -> Iterator[tuple[int, QuotaNode]]:
@@ -148,22 +148,22 @@ class QueuedWorkload:
 
     @cached_property
     def objects_with_workload(self) -> QuotaObjects:
-        """Return Kueue's objects with `workload` in place of the stored Workload."""
+        """Return Kueue's objects, including this job's possibly edited or synthesized Workload."""
         return replace(self.objects, workloads={**self.objects.workloads, self.workload.key: self.workload})
 
     @cached_property
-    def predicted_cycles(self) -> Settlement:
+    def predictions_for_all_workloads(self) -> Settlement:
         """Return the admissions and evictions that Kueue would make now, among all Workloads."""
         return run_until_settled(self.objects_with_workload, self.topology_room.fits)
 
     @cached_property
-    def predicted_cycles_of_others(self) -> Settlement:
+    def predictions_without_workload(self) -> Settlement:
         """Return the admissions and evictions that Kueue would make now without this Workload."""
         others = {key: each for key, each in self.objects.workloads.items() if key != self.workload.key}
         return run_until_settled(replace(self.objects, workloads=others), self.topology_room.fits)
 
     def would_get_quota(self, **changed: Any) -> bool:
-        """Return True if the Workload would get quota with the `changed` fields; False without a search."""
+        """Return True if the Workload would get quota with these edits; False if remedy search is off."""
         if not self.should_search_remedies:
             return False
         found = self.queues.admission_predictor.predict(replace(self.workload, **changed))
@@ -183,7 +183,7 @@ class QueuedWorkload:
 
     @property
     def top_level_part(self) -> JobPart | None:
-        """Return the job's object that its user edits; None if that was not read."""
+        """Return the job's top-level object, such as its JobSet; None if that was not read."""
         parts = self.case.job.parts
         return parts[0] if parts and parts[0].manifest is not None and parts[0].declared else None
 
@@ -198,7 +198,7 @@ class QueuedWorkload:
 
     @property
     def is_explained_by_model(self) -> bool:
-        """Return True if ganger's model of Kueue explains the wait, and not Kueue's message."""
+        """Return True if the wait is explained from ganger's model, False if from Kueue's message."""
         if self.has_reservation:
             return bool(self.admission.checks) and self.condition("Admitted").get("status") != "True"
         original = self.case.original and self.case.original.cached(build_queued_workload)
@@ -206,7 +206,10 @@ class QueuedWorkload:
 
     @property
     def kueue_contradicts_model(self) -> bool:
-        """Return True if the model grants quota that Kueue has refused. Then no change can be tested."""
+        """Return True if ganger predicts admission, but the real Kueue has refused the Workload.
+
+        Remedies cannot be tested in that case.
+        """
         admission = self.admission
         if (
             admission.outcome not in ("admitted", "preempts")
@@ -219,7 +222,7 @@ class QueuedWorkload:
 
     @cached_property
     def awaits_retry(self) -> bool:
-        """Whether quota of its cohort was given back so recently that Kueue may not have tried it again."""
+        """Whether quota was released so recently that Kueue may not have retried the Workload yet."""
         if self.queue is None or (said := self.kueue_message) is None:
             return False
         since = max(said.since, self.case.now - _RETRY_US) // SECOND * SECOND
@@ -240,7 +243,7 @@ class QueuedWorkload:
 
     @property
     def exists_in_real_cluster(self) -> bool:
-        """Whether the real Kueue has this Workload, with these objects."""
+        """Whether the Workload was read from the cluster, and this Case is not a simulation."""
         return self.manifest is not None and self.case.forked_at is None
 
     def condition(self, name: str) -> dict[str, Any]:
@@ -284,7 +287,7 @@ class QueuedWorkload:
 
     @cached_property
     def failed_flavor_attempts(self) -> list[FlavorGrade]:
-        """All flavors that were tried for the first pod set and resource group that gets none."""
+        """The results of the flavors tried for the first pod set and resource group that got no flavor."""
         groups = self.queue.groups if self.queue else ()
         group_of = {flavor: index for index, each in enumerate(groups) for flavor in each.flavors}
         searches: dict[tuple[str, int | None], list[FlavorGrade]] = {}
@@ -311,7 +314,7 @@ class QueuedWorkload:
         ]
 
     def other_quota_users(self, short: ResourceGrade) -> list[KueueWorkload]:
-        """Return other jobs' Workloads in this queue, or borrowing under the same limit; largest first."""
+        """Return other jobs' Workloads that use the quota which this job lacks, the largest first."""
         assert self.queue is not None
         found = self.queues.quota_users(
             self.queue, short.pair, short.limit.node if short.limit else self.queue.node
@@ -334,7 +337,7 @@ class QueuedWorkload:
         return self.queues.job_of(key)
 
     def describe_first_jobs(self, keys: Sequence[str]) -> Phrase:
-        """Name the jobs of the first few Workloads, and count the rest. Only those are looked up."""
+        """Return a phrase that names the jobs of the first few given Workloads, and counts the rest."""
         return join_first_few((self.job_of(key),) if n < MAX_SHOWN else () for n, key in enumerate(keys))
 
 

@@ -51,7 +51,7 @@ def worker_cluster(workload: Mapping[str, Any]) -> str:
 
 
 def is_finished_or_remote(case: Case) -> bool:
-    """Return True if the job's Workload shows that this cluster will get no more Pods of it."""
+    """Return True if the job has no pending Pods, and its Workload finished or runs in another cluster."""
     workload = stored_workload_manifest(case)
     return (
         workload is not None

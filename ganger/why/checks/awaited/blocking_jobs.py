@@ -33,10 +33,8 @@ IsEnough: TypeAlias = Callable[[Collection[Ref]], bool]
 """A predicate: whether the end of the given jobs frees what the waiting job lacks."""
 
 
-def with_wait_for_quota_users(
-    case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEnough
-) -> Finding:
-    """Add to a quota `finding` which of the quota's users `jobs` to wait for, are stalled or never end."""
+def with_quota_user_advice(case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEnough) -> Finding:
+    """Return a quota finding extended with which jobs to wait for, and which are stalled or never end."""
     if not should_examine_other_jobs(case):
         return finding
     stalled = stalled_jobs_among(case, jobs)
@@ -71,7 +69,7 @@ def wait_for_jobs_remedy(case: Case, jobs: Sequence[Ref]) -> Remedy:
 
 
 def with_stalled_job_ahead(case: Case, finding: Finding, job: Ref) -> Finding:
-    """Add remedies to `finding` if `job`, behind which this job waits, is stalled."""
+    """Return `finding` with remedies added if the job ahead in the queue is stalled."""
     stalled = stalled_jobs_among(case, [job])
     return with_stalled_job_remedies(finding, stalled, bool, can_wait=False) if stalled else finding
 
@@ -83,7 +81,7 @@ def stalled_jobs_among(case: Case, jobs: Sequence[Ref]) -> dict[Ref, StalledJob]
 def with_stalled_job_remedies(
     finding: Finding, stalled: dict[Ref, StalledJob], is_enough: IsEnough, *, can_wait: bool
 ) -> Finding:
-    """Add clauses and remedies on the `stalled` jobs. `can_wait`: the end of the other jobs is enough."""
+    """Return `finding` with clauses and remedies on stalled jobs. `can_wait` retains the remedy to wait."""
     enough = [stalled[job] for job in minimal_subset(list(stalled), is_enough)]
     relevant = enough or list(stalled.values())
     clauses = [each.clause for each in relevant[:_MAX_JOBS_DESCRIBED]]
@@ -112,7 +110,7 @@ def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
 
 
 def with_stalled_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -> Finding:
-    """Add to `finding` the stalled jobs that use the resource which `pods` lack, with remedies."""
+    """Return `finding` with the stalled jobs that use the lacking node resource, and their remedies."""
     is_awaited = finding.is_used_by_others and finding.needs_change
     if not (should_examine_other_jobs(case) and is_awaited and finding.resource and pods):
         return finding
@@ -145,7 +143,7 @@ def with_stalled_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -
 
 
 def _likely_stalled_jobs(case: Case, pods: Sequence[Pod], resource: str) -> list[Ref]:
-    """The jobs with `resource` on the nodes for `pods`: first by Pods that do not run, then by the oldest."""
+    """Return the jobs that use the resource on eligible nodes: not running first, then oldest first."""
     room = FreeRoom(case.state)
     nodes = {
         node for pod in {pod.spec.shape: pod for pod in pods}.values() for node in room.eligible_nodes(pod)

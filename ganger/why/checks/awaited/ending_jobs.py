@@ -22,8 +22,8 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
 from ganger.why.checks.common.free_room import (
     FreeRoom,
+    can_run_pods_in_turn,
     is_non_indexed_batch_job,
-    pods_make_room_for_successors,
 )
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
@@ -67,7 +67,10 @@ def pod_will_end(case: Case, pod: Pod) -> bool:
 
 
 def _will_end_by_pod_key(case: Case) -> dict[str, bool]:
-    """Return by Pod key whether it ends, if an owner's kind decides that. The highest such owner does."""
+    """Map Pod keys to whether the Pod ends by itself, for Pods whose owner's kind decides that.
+
+    The highest such owner decides.
+    """
     state, ends = case.state, dict[str, bool]()
     for reader in sorted(
         (each for each in readers_in(state).values() if each.ends is not None),
@@ -82,9 +85,9 @@ def _will_end_by_pod_key(case: Case) -> dict[str, bool]:
 
 
 def running_job_of(case: Case, pod: Pod) -> Ref:
-    """Return the job whose end frees `pod`. Of a CronJob, that is one run.
+    """Return the job that a running Pod belongs to; for a CronJob, the single run.
 
-    A Pod stands for itself if another system has made a group for it alone, as KAI does.
+    Returns the Pod itself if a system such as KAI has made a group for that Pod alone.
     """
     job = case.job_of(pod)
     if (
@@ -109,7 +112,7 @@ def job_will_end(case: Case, ref: Ref) -> bool:
 
 
 def job_will_run_later(case: Case, ref: Ref) -> bool:
-    """Return True if the job `ref` only waits for nodes, gets them when running jobs end, and ends itself."""
+    """Return True if a pending job will get nodes once running jobs end, and will then finish."""
     other = case.for_other_job(ref)
     if (queued := queued_workload(other)) is not None and not queued.has_reservation:
         return False  # an elastic job can have quota, and wait for more
@@ -118,7 +121,7 @@ def job_will_run_later(case: Case, ref: Ref) -> bool:
 
 
 def can_run_pods_sequentially(case: Case) -> bool:
-    """Return True for a batch Job whose Pods need not meet, if one of them has a place when jobs end."""
+    """Return True for a batch Job with independent Pods, if one Pod fits once running jobs end."""
     job, queued = case.job, queued_workload(case)
     if not (job.parts and is_non_indexed_batch_job(job.parts[0]) and can_bind_pods_one_by_one(case)):
         return False
@@ -148,7 +151,7 @@ def waits_only_for_other_jobs(findings: Sequence[Finding]) -> bool:
 
 
 def cause_that_outlasts_other_jobs(findings: Sequence[Finding]) -> Finding | None:
-    """Return a cause behind the headline which the end of other jobs does not remove."""
+    """Return a secondary finding that would still block the job after other jobs end, or None."""
     for each in findings[1:]:
         is_own = each.stage not in (findings[0].stage, Stage.SCHEDULING) and not each.results_from
         is_lasting = each.never or (is_own and each.is_used_by_others is False)
@@ -158,9 +161,10 @@ def cause_that_outlasts_other_jobs(findings: Sequence[Finding]) -> Finding | Non
 
 
 def fits_when_jobs_end(case: Case) -> bool | None:
-    """Determine by a count whether the job gets nodes and Kueue's quota beside the Pods that never end.
+    """Return whether the job would get nodes and Kueue quota once all jobs that can end have ended.
 
-    False is certain. None means that the job is not known well enough, or that other rules may exclude it.
+    It only counts resources. False is certain. None means that too little is known, or that other rules may
+    exclude the job.
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
@@ -196,11 +200,11 @@ def can_bind_pods_one_by_one(case: Case) -> bool:
     """Return True if the job's Pods are bound one by one, and each that ends makes room for the next."""
     schedulers = {pod.spec.scheduler for pod in case.job.pods}
     is_gang = any(not group.foreign or schedulers - {DEFAULT_SCHEDULER} for group in case.job.groups)
-    return pods_make_room_for_successors(case) and not is_gang
+    return can_run_pods_in_turn(case) and not is_gang
 
 
 def may_fit_later_or_preempt(case: Case, demand: Demand, pod: Pod) -> bool:
-    """Return False if Pods that never end leave too little for `demand`, which `pod` is part of."""
+    """Return True if the Pods may fit once other jobs end, or may be able to preempt."""
     return _demand_fits_when_jobs_end(case, demand) or _may_preempt(case, demand.priority, pod)
 
 
@@ -228,10 +232,10 @@ def _room_when_jobs_end(case: Case) -> FreeRoom:
 
 
 def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
-    """Return the first Workload ahead in a StrictFIFO queue that may never get quota, and whether it does.
+    """Return the key of a Workload ahead in a StrictFIFO queue that may never get quota, and a flag.
 
-    The second value is False, or None if that is not known. Without such a Workload, return `(None,
-    True)`.
+    The flag is False if it never will, and None if that is unknown. Without such a Workload, the result is
+    `(None, True)`.
     """
     from ganger.domain.quota.order import queue_sort_key
     from ganger.domain.quota.stop_reasons import cluster_queue_of
@@ -260,7 +264,7 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
 
 
 def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
-    """Return whether enough quota comes free; None if that needs an idle job, which may never run."""
+    """Return whether ending jobs free enough quota; None if that depends on a job that may never run."""
     case, tree, queue = queued.case, queued.quota_tree, queued.queue
     if queue is None:
         return None
@@ -289,12 +293,12 @@ def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorG
 
 
 def fits_flavor_nodes_when_jobs_end(queued: "QueuedWorkload") -> bool | None:
-    """Return True if the Pods fit when jobs end, else None: an autoscaler acts only after admission."""
+    """Return True if the Pods fit their flavors' nodes once jobs end; else None, as nodes may be added."""
     return all(_demand_fits_when_jobs_end(queued.case, need) for need in _pod_set_demands(queued)) or None
 
 
 def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:
-    """Yield for each pod set what it needs of the nodes of the first flavor that can serve it."""
+    """Yield each pod set's node requirements under the first flavor that has enough quota for it."""
     from ganger.why.case.kueue.placing import pod_shape_with_flavors
 
     for pods in queued.workload.pod_sets:

@@ -28,7 +28,7 @@ from ganger.why.case.kueue.stored import (
     is_workload_admitted,
     stored_workload_manifest,
 )
-from ganger.why.checks.common.free_room import pods_make_room_for_successors
+from ganger.why.checks.common.free_room import can_run_pods_in_turn
 from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.outlook import classify_waiting_or_stuck
@@ -48,10 +48,10 @@ _MANY_RESTARTS: Final = 6
 
 
 class StalledJob(NamedTuple):
-    """A `job` that uses its resources until someone acts; `clause` gives the reason.
+    """A job that uses resources and will not end until someone acts; `clause` gives the reason.
 
-    `deletion` frees what the job has. `inquiry` leads to a repair of the job, or of its controller.
-    With `has_time_limit`, a timeout ends the standstill some day.
+    `deletion` is the remedy that deletes it, `inquiry` the remedy to investigate it or its controller.
+    `has_time_limit` is True if a timeout will end it eventually.
     """
 
     job: Ref
@@ -62,13 +62,16 @@ class StalledJob(NamedTuple):
 
 
 def should_examine_other_jobs(case: Case) -> bool:
-    """Return True if the answer looks at other jobs. They are checked at level 0, which ends recursion."""
+    """Return True if other jobs are checked for stalls: only in a detailed answer on one real job.
+
+    Those jobs are checked at level 0, which prevents recursion.
+    """
     is_single = case.level > 0 and case.shared is None and case.forked_at is None
     return is_single and case.state.observed is not None
 
 
 def diagnose_stalled_job(case: Case, ref: Ref) -> StalledJob | None:
-    """Return why waiting for `ref` is in vain; None if that job may end by itself, or if that is unknown.
+    """Return why another job is stalled; None if it may end by itself, or if that is unknown.
 
     `ref` is a job, a Pod, a group or a Workload of Kueue. It is examined once for each Case.
     """
@@ -76,7 +79,7 @@ def diagnose_stalled_job(case: Case, ref: Ref) -> StalledJob | None:
 
 
 def edits_simulating_job_end(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
-    """The edits that show the end of `jobs` on a copy: their Pods, groups and Workloads are gone."""
+    """Return the edits that delete the jobs' Pods, groups and Workloads, to simulate their end."""
     edits: list[Edit] = []
     for other in (case.for_other_job(ref) for ref in jobs if _job_exists(case, ref)):
         edits += (DeleteObject(POD.name, pod.key) for pod in other.job.pods)
@@ -91,7 +94,7 @@ def edits_simulating_job_end(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...
 
 
 def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
-    """Return a stall if the job of `case` has ended, but still has Pods or a Workload."""
+    """Return a StalledJob if the job has ended but still has Pods or a Workload; else None."""
     facts = case.job.parts[0].facts if case.job.parts else None
     end = None if facts is None else facts.succeeded or facts.failed
     if facts is None or end is None or case.now - end.since < _CLEANUP_US:
@@ -101,12 +104,12 @@ def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
         left = (*_list_pod_names(pods), f" {by_count(len(pods), 'is', 'are')} left over")
         return StalledJob(case.ref, (*has_ended, *left), _delete_pods_remedy(case, pods))
     if (workload := _unfinished_workload(case)) is not None and not case.job.bound:
-        return _leftover_workload_stall(case, workload, (*has_ended, workload, " is left over"))
+        return _diagnose_leftover_workload(case, workload, (*has_ended, workload, " is left over"))
     return None
 
 
 def diagnose_orphan_workload(case: Case) -> StalledJob | None:
-    """Return a stall if Kueue has made the Workload of `case` for a job that is gone.
+    """Return a StalledJob if Kueue created the Workload for a job that no longer exists; else None.
 
     A Workload that a user has made in advance has no owner either, but it lacks the label with the job's uid.
     """
@@ -119,11 +122,11 @@ def diagnose_orphan_workload(case: Case) -> StalledJob | None:
         why = (" is left over: its owner ", case.ref, " does not exist")
     else:
         return None
-    return _leftover_workload_stall(case, workload, (workload, *why))
+    return _diagnose_leftover_workload(case, workload, (workload, *why))
 
 
 def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
-    """Return a stall for a user's Workload that no job has taken over. Only that user knows its purpose."""
+    """Return a StalledJob for a hand-made Workload without owner or Pods. No deletion is suggested."""
     if case.job.pods or (workload := _unfinished_workload(case)) is None:
         return None
     is_new = any(case.now - group.created_us < _CLEANUP_US for group in case.job.groups)
@@ -137,8 +140,8 @@ def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
     return StalledJob(case.ref, (workload, " has no owner and no Pods"), None, inquiry)
 
 
-def _leftover_workload_stall(case: Case, workload: Ref, clause: Phrase) -> StalledJob:
-    """Return the stall for a leftover Workload. Kueue must clean it up, and remove its finalizer."""
+def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> StalledJob:
+    """Return the StalledJob for a Workload that Kueue should have cleaned up, with remedies."""
     inquiry = check_program_runs_remedy(case, KUEUE)
     if "deletionTimestamp" in (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]:
         return StalledJob(case.ref, (*clause, "; its deletion waits for a finalizer"), None, inquiry)
@@ -173,7 +176,7 @@ class _StallDetector:
         cause = _persistent_main_cause(other.with_foreign_pods_queued())
         if cause is None or any(map(self._is_own_job, refs_in([cause.summary]))):
             return None  # a deadlock has its own finding
-        return _unstartable_job_stall(other, cause)
+        return _diagnose_unstartable_job(other, cause)
 
     def _is_own_job(self, ref: Ref) -> bool:
         pods = replace(self._case, ref=ref).job.pods if _job_exists(self._case, ref) else ()
@@ -185,7 +188,7 @@ def _job_exists(case: Case, ref: Ref) -> bool:
 
 
 def _is_job_deleted(case: Case) -> bool:
-    """Return True if a list by ganger lacks the job. A user's file proves nothing: it may be partial."""
+    """Return True if the job is absent from a full API listing; a user's file may be partial."""
     top = case.job.parts[0] if case.job.parts else None
     if top is None or top.declared is None or top.manifest is not None:
         return False
@@ -206,7 +209,7 @@ def _unfinished_workload(case: Case) -> Ref | None:
 def _is_making_progress(case: Case) -> bool:
     """Whether the job has started, or runs Pods that do not need the other Pods."""
     return enough_pods_run(case) or (
-        pods_make_room_for_successors(case) and _has_running_pods(case) and not _is_in_deadlock(case)
+        can_run_pods_in_turn(case) and _has_running_pods(case) and not _is_in_deadlock(case)
     )
 
 
@@ -220,7 +223,10 @@ def _has_running_pods(case: Case) -> bool:
 
 
 def _persistent_main_cause(case: Case) -> Finding | None:
-    """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
+    """Return the job's main finding if it is proven not to pass with time; else None.
+
+    Absent Pods are no proof: they may be unread.
+    """
     checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
     findings = sort_headline_first(found for each in checks if each.applies(case) for found in each.run(case))
     if not findings or classify_waiting_or_stuck(case, findings) is not Outlook.STUCK:
@@ -245,7 +251,7 @@ def _persistent_main_cause(case: Case) -> Finding | None:
     return main if lasts and main.is_blocking and main.agrees is not False else None
 
 
-def _unstartable_job_stall(case: Case, cause: Finding) -> StalledJob:
+def _diagnose_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
     why = Audience.for_tenant(ref.namespace).render(cause.summary)
     why += ", even if all other jobs end" if cause.never else ""
@@ -267,7 +273,7 @@ def _unstartable_job_stall(case: Case, cause: Finding) -> StalledJob:
 
 
 def _describe_job_time_limit(case: Case) -> str:
-    """Name the limit that removes an unstarted job. Kueue sets PodsReady only under waitForPodsReady."""
+    """Name the timeout that will end an unstarted job (waitForPodsReady or its deadline); else empty."""
     if (
         is_workload_admitted(case)
         and condition_of(stored_workload_manifest(case) or {}, "PodsReady").get("status") == "False"
@@ -279,7 +285,7 @@ def _describe_job_time_limit(case: Case) -> str:
 def _delete_job_remedy(case: Case, *, does_no_work: bool) -> Remedy | None:
     """Return a remedy that deletes the job; None if its object was not read.
 
-    Only a leftover or a deadlocked job `does_no_work`.
+    Pass `does_no_work` for a leftover or deadlocked job, whose deletion loses no work.
     """
     from ganger.why.case.job_edits import delete_jobs_remedy
 
@@ -288,7 +294,7 @@ def _delete_job_remedy(case: Case, *, does_no_work: bool) -> Remedy | None:
 
 
 def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
-    """Return a remedy that deletes only `pods`, or the whole job if a part would replace them."""
+    """Return a remedy that deletes leftover Pods, or the whole job if a controller would recreate them."""
     if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _unfinished_workload(case):
         return _delete_job_remedy(case, does_no_work=True)
     return Remedy(

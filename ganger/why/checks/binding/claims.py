@@ -55,7 +55,10 @@ class ClaimsNotReadyCheck(Check):
         return None
 
     def _find_unready_claim(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
-        """Return what the binding awaits. Another scheduler's choice shows as selected or nominated node."""
+        """Return a fault if the Pod has a chosen node but waits for a volume or device; else None.
+
+        Another scheduler's choice shows as a claim's selected node, or as the nominated node.
+        """
         is_refused = (
             pod.assumed is None and pod.condition is not None and pod.condition.reason == "Unschedulable"
         )

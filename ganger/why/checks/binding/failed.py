@@ -40,7 +40,7 @@ class FailedBindingCheck(Check):
         return findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
     def _find_binding_failure(self, case: Case, pod: Pod) -> PodFault | None:
-        """Return the failure in the Pod's condition. That is of the last attempt, so a refusal ends it."""
+        """Return a fault if the Pod's condition shows that its last attempt failed to bind; else None."""
         last = pod.condition
         if (
             last is None

@@ -140,13 +140,13 @@ def _container_wait_reason_suffix(case: Case, ref: Ref) -> str:
 
 
 def kai_pod_groups(case: Case) -> list[dict[str, Any]]:
-    """Return the trimmed manifests of the job's KAI PodGroups."""
+    """Return the stored manifests of the job's KAI PodGroups."""
     found = ((group, case.get(KAI_POD_GROUP, group.name)) for group in case.job.groups if group.foreign)
     return [gang for group, gang in found if gang is not None and gang["metadata"]["uid"] == group.uid]
 
 
 def kai_last_start_time(gang: Mapping[str, Any]) -> int:
-    """When KAI last chose nodes for a gang that had none, in microseconds; 0 if that is not known."""
+    """Return KAI's last start time of a gang, from its annotation, in microseconds; 0 if unknown."""
     try:
         return parse_rfc3339(gang["metadata"]["annotations"][KAI_LAST_START])
     except (KeyError, ValueError):  # KAI ignores a time that it cannot read, too

@@ -11,7 +11,7 @@ from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.common.program_logs import if_it_lasts_prefix
+from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
 
 _SUMMARY: Final = ("its gang is below its minimum",)
 
@@ -57,7 +57,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
     if any(owning_job_of(each["metadata"]) for each in manifests):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
-        step = f"{if_it_lasts_prefix(case)}find out why its controllers do not create {missing}"
+        step = f"{remedy_prefix_unless_stalled(case)}find out why its controllers do not create {missing}"
     else:
         status, why = Effect.BLOCKS, "its Pods have no controller that would replace a lost Pod"
         step = f"create {missing}"

@@ -53,7 +53,7 @@ def deadlock_finding(
 
 
 def _may_work_with_partial_pods(job: JobView) -> bool:
-    """Return True if the running Pods may do work without the others."""
+    """Return True if the job may do useful work while only some of its Pods run."""
     if (facts := job.parts[0].facts if job.parts else None) is None:
         return job.ref.kind == "StatefulSet"
     running = sum(pod.phase == "Running" for pod in job.bound)
@@ -61,7 +61,7 @@ def _may_work_with_partial_pods(job: JobView) -> bool:
 
 
 def is_idle_until_all_pods_run(job: JobView) -> bool:
-    """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
+    """Return True if the job has bound Pods that seem unable to work or end until all its Pods run."""
     if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work_with_partial_pods(job):
         return False
     return not any(

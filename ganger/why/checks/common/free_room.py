@@ -62,7 +62,10 @@ class FreeRoom:
         self._free_per_node(PODS)[[self._rows[node] for node in nodes]] = 0
 
     def count_fitting_pods(self, pods: Iterable[Pod], only: str | None = None) -> int:
-        """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
+        """Return an upper bound on the Pods that fit. `only` limits the test to one resource.
+
+        Each Pod shape is counted as if the other shapes used no capacity.
+        """
         return self.count_fitting_shapes(_count_by_shape(pods), only)
 
     def count_fitting_shapes(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
@@ -73,7 +76,7 @@ class FreeRoom:
         return self._count_shapes_in_best_domain(_count_by_shape(pods), label)
 
     def may_fit_demand(self, demand: Demand) -> bool:
-        """Return False if there are too few places for `demand`."""
+        """Return False if the needed number of Pods certainly does not fit on the nodes."""
         counts = dict(demand.counts)
         if demand.topology_key is not None:
             return self._count_shapes_in_best_domain(counts, demand.topology_key) >= demand.needed
@@ -92,7 +95,7 @@ class FreeRoom:
     def _fit_counts_per_node(
         self, counts: Mapping[PodShape, int], only: str | None
     ) -> Iterator[tuple[AmountArray, int]]:
-        """For each shape: how many of its Pods fit on each node, and how many there are."""
+        """Yield for each Pod shape how many such Pods fit on each node, and its number of Pods."""
         for shape, count in counts.items():
             asked = ((PODS, 1), *shape.requests)
             resources = (
@@ -126,7 +129,7 @@ def _count_by_shape(pods: Iterable[Pod]) -> Counter[PodShape]:
 
 
 def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
-    """Return True if even empty nodes fit too few of `pods` for `group`'s minimum; without a group, none."""
+    """Return True if even on empty nodes the gang's minimum (without a gang: one Pod) does not fit."""
     if group is None or group.kind != POD_GROUP or group.parent is not None:
         return _too_few_fit_on_empty_nodes(state, pods, 1, ()) or bool(
             describe_oversized_group(state, pods, group)
@@ -143,7 +146,7 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
 
 
 def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
-    """Return why the tree of `group` never fits: a part of it exceeds each topology domain. Else nothing."""
+    """Describe a group in the gang's tree that is too large for any topology domain; empty if none is."""
     root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or state.has_claims(pods):
         return ()
@@ -171,9 +174,9 @@ def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | N
 
 
 def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
-    """Return the kinds of remedy for `job`, if a waiting Pod exceeds the largest node, or the job all nodes.
+    """Return the remedy kinds that shrink a job which is too large for a node or the cluster; else none.
 
-    Selectors, taints and topology do not count: they are other faults. Nor does a resource that no node has.
+    Ignores selectors, taints, topology and resources that no node has: these are separate faults.
     """
     # No count covers devices.
     if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in pods):
@@ -203,8 +206,8 @@ def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobVi
     return SHRINKING_KINDS - {"lowerRequest"} if job.bound else SHRINKING_KINDS
 
 
-def pods_make_room_for_successors(case: Case) -> bool:
-    """Return True if the job's Pods make room for its next ones, as in a batch Job or a rollout."""
+def can_run_pods_in_turn(case: Case) -> bool:
+    """Return True if the job's Pods can run in turn, as in a batch Job or a rolling update."""
     job = case.job
     return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas_without_surge != job.wanted)
 
@@ -222,22 +225,19 @@ def is_non_indexed_batch_job(part: JobPart) -> bool:
 
 
 def non_gang_job_never_fits(case: Case) -> bool:
-    """Whether a job that is no gang, but needs its Pods at once, lacks places beside those that it has."""
+    """Return True if a job without a PodGroup needs more Pods at once than even empty nodes can fit."""
     job = case.job
-    if (
-        not job.parts
-        or job.groups
-        or job.missing
-        or job.needed is None
-        or pods_make_room_for_successors(case)
-    ):
+    if not job.parts or job.groups or job.missing or job.needed is None or can_run_pods_in_turn(case):
         return False
     bound = [pod for pod in job.bound if pod.deletion is None]
     return _too_few_fit_on_empty_nodes(case.state, job.pending, job.needed - len(bound), bound)
 
 
 def fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:
-    """Whether the nodes other than `without` have enough places if only stuck Pods of other jobs stay."""
+    """Return True if the job would fit once other jobs end. Pods stuck in Terminating still count.
+
+    `without` names nodes to leave out.
+    """
     state, job, room = case.state, case.job, FreeRoom(case.state, is_empty=True)
     stuck = state.gpu.setbacks.stuck
     working = [pod for pod in job.bound if pod.key not in stuck]

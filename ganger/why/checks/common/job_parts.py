@@ -41,7 +41,10 @@ def non_routine_events(case: Case, part: JobPart) -> Iterator[Quoted]:
 
 
 def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
-    """Return the newest such Event with its part. A refused Pod creation does not count."""
+    """Return the newest non-routine Event since the job's last Pod was created, with the Event's object.
+
+    Events about a refused Pod creation are skipped.
+    """
     last_created = max((pod.created_us for pod in case.job.pods), default=0)
     warnings = (
         (said, part)
@@ -53,7 +56,10 @@ def newest_warning_since_last_pod(case: Case, parts: Iterable[JobPart]) -> tuple
 
 
 def last_readiness_failure(case: Case) -> tuple[Phrase, Quoted] | None:
-    """The newest failure of a readiness probe in a Pod that runs. It may be over: a log has no readiness."""
+    """Return a description and the Event of the newest failed readiness probe of a bound Pod, or None.
+
+    The Pod may be ready by now, since ganger does not record readiness.
+    """
     failures = [
         (said, pod)
         for pod in case.job.bound
@@ -77,13 +83,13 @@ def metadata_of(part: JobPart) -> dict[str, Any]:
 
 
 def local_queue_name(*parts: JobPart) -> str:
-    """The LocalQueue of Kueue that the first of `parts` with such a label names; empty if none does."""
+    """Return the first Kueue queue-name label found on the given objects; empty if none has one."""
     names = ((metadata_of(part).get("labels") or {}).get(_QUEUE_NAME) for part in parts)
     return next(filter(None, names), "")
 
 
 def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
-    """Whether the suspension of `part` is Kueue's, which ends it when it admits the job."""
+    """Return True if Kueue manages the suspension of this job object, and resumes it on admission."""
     if part.reader is None or not part.reader.can_be_queued:
         return False
     if local_queue_name(part, case.job.parts[0]):
@@ -95,7 +101,7 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
 def set_field_remedy(
     kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object
 ) -> Remedy:
-    """Return the remedy that sets the field at `path` in the job's object `part`, which must be read."""
+    """Return a remedy that sets one field of a job object. The object must have been read."""
     assert part.declared is not None
 
     def rewrite(manifest: Manifest) -> None:

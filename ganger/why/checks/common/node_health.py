@@ -51,7 +51,7 @@ def kubelet_reported_fault(case: Case, node: str) -> tuple[str, Quoted] | None:
 def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
     """Return a failing DaemonSet Pod on `nodes` that is named like the vendor's driver or plugin.
 
-    Those that only wait are left out: the plugin waits in an init container for the driver.
+    Pods that are only initializing are skipped, since a plugin's init container waits for the driver.
     """
     return next(
         (
@@ -64,7 +64,7 @@ def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod
 
 
 def running_device_plugin_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
-    """A Pod of a DaemonSet on `nodes` that runs, and is named as a device plugin of the vendor."""
+    """Return a healthy DaemonSet Pod on `nodes` that is named like the vendor's device plugin, or None."""
     plugins = (pod for pod in _vendor_driver_pods(case, resource, nodes) if "plugin" in pod.name)
     return next(
         (pod for pod in plugins if is_pod_running_well(case, pod) and _is_daemon_set_pod(case, pod)), None
@@ -129,7 +129,7 @@ def describe_stuck_pods(state: State, pods: Sequence[Pod]) -> Phrase:
 
 
 def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
-    """Return the remedies, never a forced deletion: the containers may still run, and use the devices."""
+    """Return remedies for Pods stuck in Terminating. None force-deletes: containers may still run."""
     nodes = sorted({str(pod.node) for pod in pods})
     # A simulated kubelet stops every Pod.
     if state.observed is None and all(pod.has_finalizers for pod in pods):

@@ -30,7 +30,10 @@ _BY_NAME: Final = ", which by its name is the operator of this kind, "
 
 
 class _Installation(NamedTuple):
-    """A Deployment with its Pods, or a Pod whose Deployment is not known. `watched` is as in `WATCHED`."""
+    """An installed operator: a Deployment with its Pods, or a lone Pod. `watched` lists its namespaces.
+
+    An empty `watched` means all namespaces; None means unknown.
+    """
 
     ref: Ref
     pods: Sequence[Pod]
@@ -47,8 +50,8 @@ class _Diagnosis(NamedTuple):
 
 
 def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
-    """Return `finding` with what is known of the operator, in place of the general advice to check it."""
-    operator = operator_of(case.job.parts[0])
+    """Add the state of the job's operator to `finding`; specific remedies replace the generic one."""
+    operator = operator_signature_of(case.job.parts[0])
     installation = _find_operator_installation(case, operator)
     clauses, remedies = (
         _diagnose_absent_operator(case, operator)
@@ -61,13 +64,13 @@ def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
 
 def is_operator_down(case: Case) -> bool:
     """Whether the job's operator is installed, and none of its Pods is seen to run."""
-    found = _find_operator_installation(case, operator_of(case.job.parts[0]))
+    found = _find_operator_installation(case, operator_signature_of(case.job.parts[0]))
     return found is not None and not any(is_pod_running(case, pod) for pod in found.pods)
 
 
 def lacks_operator(case: Case) -> bool:
     """Whether the operator of a custom kind seems to be absent, is down, or watches other namespaces."""
-    operator = operator_of(case.job.parts[0])
+    operator = operator_signature_of(case.job.parts[0])
     if (
         operator is KUBE_CONTROLLER_MANAGER
         or is_like_pseudonym(case.ref.name)
@@ -95,7 +98,7 @@ def is_untouched_by_controller(case: Case) -> bool:
 
 
 def has_no_status(part: JobPart) -> bool:
-    """Return True if `part` certainly has no status. Trimming can also leave a custom kind's empty."""
+    """Return True if the object certainly has no status, and ganger has not merely trimmed it away."""
     if part.declared is None or part.manifest is None or "status" not in part.declared.kept:
         return False
     return "status" not in part.manifest or (
@@ -103,8 +106,8 @@ def has_no_status(part: JobPart) -> bool:
     )
 
 
-def operator_of(part: JobPart) -> OperatorSignature:
-    """Return the operator of `part`. That of an unknown kind should have a word of the kind in its name."""
+def operator_signature_of(part: JobPart) -> OperatorSignature:
+    """Return the name pattern of the object's operator; for an unknown kind, guessed from the kind."""
     if part.declared is not None and "." not in part.declared.kind.group:
         return KUBE_CONTROLLER_MANAGER
     if part.reader is not None and (known := part.reader.operator_signature(part.manifest)):

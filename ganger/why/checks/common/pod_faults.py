@@ -19,9 +19,9 @@ LONGEST_REPLACEMENT_US: Final = 600 * SECOND
 class PodFault(NamedTuple):
     """A fault of one Pod. Faults with the same `code` and `clauses` are equal.
 
-    `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes,
-    and `names_pods` their own names.
-    `since` is when this state began, in microseconds; the finding names the earliest.
+    `happens` is a verb phrase that suits one Pod or many, such as "cannot mount a volume". `names_nodes` and
+    `names_pods` make the finding list the affected nodes or Pods. `since` is when this state began, in
+    microseconds; the finding names the earliest.
     """
 
     code: str

@@ -23,7 +23,7 @@ from ganger.why.checks.common.operators import (
     KUBE_CONTROLLER_MANAGER,
     find_operator_pod,
     kubectl_logs_command,
-    operator_of,
+    operator_signature_of,
 )
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
@@ -32,7 +32,7 @@ _STALL_THRESHOLD_US: Final = 300 * SECOND
 
 
 class ClusterComponent(NamedTuple):
-    """A controller or scheduler, and how its Pods are named. `usual_logs` reads a default installation."""
+    """A controller or scheduler, its Pods' name pattern, and its log command in a default install."""
 
     name: str
     pods: OperatorSignature = OperatorSignature("(?!)")
@@ -52,12 +52,12 @@ KUEUE: Final = ClusterComponent(
 
 
 def component_for_stage(case: Case, stage: Stage) -> ClusterComponent:
-    """Return the program that moves the job through `stage`. Only Kueue is a queue of its own."""
+    """Return the component responsible for the job at `stage`: its controller, Kueue or its scheduler."""
     if stage in (Stage.CONTROLLER, Stage.CREATION):
         top = case.job.parts[0] if case.job.parts else None
         if top is None:
             return ClusterComponent("its controller")
-        if (operator := operator_of(top)) is KUBE_CONTROLLER_MANAGER:
+        if (operator := operator_signature_of(top)) is KUBE_CONTROLLER_MANAGER:
             return _control_plane_component(operator.named)
         return ClusterComponent(top.reader.controller if top.reader else "its controller", operator)
     system = case.unit.reported.gang_system if case.unit else None
@@ -78,7 +78,7 @@ def scheduler_component(name: str) -> ClusterComponent:
 
 
 def read_stage_logs_remedy(case: Case, finding: Finding, before: str = "", after: str = "") -> Remedy:
-    """Return the remedy to read the log of the component at the stage of `finding`, or to check it runs."""
+    """Return a remedy to read the responsible component's log, or to check it if it may not be running."""
     program = component_for_stage(case, finding.stage)
     pod = _find_program_pod(case, program)
     runs = (finding.said and finding.said.message) or (
@@ -90,7 +90,7 @@ def read_stage_logs_remedy(case: Case, finding: Finding, before: str = "", after
 def check_program_runs_remedy(
     case: Case, program: ClusterComponent, before: str = "", after: str = ""
 ) -> Remedy:
-    """Return the remedy to check that a silent `program` runs. `before` and `after` wrap its text."""
+    """Return a remedy to check that a component runs. `before` and `after` are added around the text."""
     check = f"{before}check that {program.name} runs"
     return _program_log_remedy(case, program, f"{check}, and read its log{after}", f"{check}{after}")
 
@@ -98,7 +98,7 @@ def check_program_runs_remedy(
 def read_program_log_remedy(
     case: Case, program: ClusterComponent, before: str = "", after: str = ""
 ) -> Remedy:
-    """Return the remedy to read the log of a running `program`. `before` and `after` wrap its text."""
+    """Return a remedy to read a running component's log. `before` and `after` are added around the text."""
     find = f"{before}find the Pod of {program.name}, whose log may tell more{after}"
     return _program_log_remedy(case, program, f"{before}read the log of {program.name}{after}", find)
 
@@ -130,7 +130,7 @@ def _scheduler_and_autoscaler_pods(state: State) -> list[Pod]:
 def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     """Return for how long the job has made no progress; 0 if that is a short time, or is not known.
 
-    Progress is that the job was created, admitted or given a Pod, or first got the message `said`.
+    Progress means that the job was created, was admitted, got a Pod, or first got the quoted message.
     """
     stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
     stamps.append(condition_of(stored_workload_manifest(case) or {}, "Admitted").get("lastTransitionTime"))
@@ -144,6 +144,8 @@ def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     return case.now - since if since and case.now - since > _STALL_THRESHOLD_US else 0
 
 
-def if_it_lasts_prefix(case: Case, said: Quoted | None = None, condition: str = "if that lasts, ") -> str:
-    """Return `condition`, with which a remedy begins; nothing if the wait has lasted already."""
+def remedy_prefix_unless_stalled(
+    case: Case, said: Quoted | None = None, condition: str = "if that lasts, "
+) -> str:
+    """Return a prefix for a remedy, such as "if that lasts, "; empty if the job is already stalled."""
     return "" if time_without_progress_us(case, said) else condition

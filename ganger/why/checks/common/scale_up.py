@@ -18,7 +18,7 @@ SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
 
 
 def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
-    """Return the autoscaler's last answer to each Pod without a node; none on a changed copy."""
+    """Return each unbound Pod with the autoscaler's latest response; empty in a simulation or a what-if."""
     if case.forked_at is not None or case.state.observed is None:
         return []
     replies = []
@@ -39,7 +39,7 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
 
 
 def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
-    """Add an obstacle if Karpenter still names an old node that never got its devices or lost its taints."""
+    """Add an obstacle to the answer if the node that Karpenter nominated is overdue and still unusable."""
     node, record = answer.node, case.state.node_records.get(answer.node)
     if record is None or (age := case.now - record.created_us) <= SCALE_UP_TIMEOUT_US:
         return answer
@@ -63,7 +63,7 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
 
 
 def _is_node_initialized(case: Case, node: str) -> bool:
-    """Return True if `node` is ready and initialized. Karpenter, judging Pods alone, also names old nodes."""
+    """Return True if `node` is ready and initialized. Karpenter also nominates such existing nodes."""
     if node not in case.state.node_records:
         return False
     return is_node_ready(case, node) and not karpenter.is_node_initializing(

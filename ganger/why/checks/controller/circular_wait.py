@@ -43,7 +43,7 @@ class PodCreationCycleCheck(Check):
 
 
 def _gang_needing_later_pods(case: Case, order: CreationOrder) -> tuple[Group, int] | None:
-    """Return a gang whose minimum needs Pods that are created later, and its member count before them."""
+    """Find a gang whose minimum needs Pods that are created later; return it and its size without them."""
     job = case.job
     later = sum(role.number for role in job.missing if role.name in order.later)
     coming = sum(role.number for role in job.missing) - later
@@ -57,7 +57,10 @@ def _gang_needing_later_pods(case: Case, order: CreationOrder) -> tuple[Group, i
 
 
 def _scheduler_awaits_members(case: Case) -> bool:
-    """Return True if the scheduler waits for more members. The default one ignores third-party groups."""
+    """Return True if the scheduler waits for more Pods of the gang before it binds any.
+
+    The default scheduler ignores third-party PodGroups, so it does not wait for their members.
+    """
     unit = case.unit
     if (
         unit is None

@@ -37,7 +37,7 @@ _INVALID_SPEC_REASONS: Final = ("UnknownTimeZone", "UnparseableSchedule")
 class MissedRunsCheck(Check):
     """A CronJob does not create the Jobs that its schedule asks for.
 
-    The causes come in the order in which the controller tests them. Source: syncCronJob. It writes no warning
+    The causes are tested in the order of Kubernetes' syncCronJob. The controller writes no warning
     for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
     """
 
@@ -59,10 +59,10 @@ class MissedRunsCheck(Check):
             return  # the check `suspended` reports that
         if isinstance(runs, str):
             if not is_busy:
-                yield _unknown_schedule_finding(case, top, runs)
+                yield _unreadable_schedule_finding(case, top, runs)
         elif runs.coming is None:
             if not is_busy:
-                yield _never_due_finding(top)
+                yield _schedule_never_fires_finding(top)
         elif runs.missed is not None and case.forked_at is None:  # no controller runs on a copy
             yield _diagnose_missed_run(case, top, runs, runs.missed)
         elif runs.deadline == 0 and not is_busy:
@@ -166,14 +166,14 @@ def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summar
     return with_operator_diagnosis(case, replace(finding, clauses=tuple(clauses)))
 
 
-def _never_due_finding(top: JobPart) -> Finding:
+def _schedule_never_fires_finding(top: JobPart) -> Finding:
     assert top.manifest is not None
     clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
     change = Remedy(kind="changeSchedule", phrase=("correct the schedule of ", top.ref))
     return replace(_missed_runs_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
 
 
-def _unknown_schedule_finding(case: Case, top: JobPart, problem: str) -> Finding:
+def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Finding:
     if said := next(
         (each for each in case.kube_events_about(top.uid) if each.reason in _INVALID_SPEC_REASONS), None
     ):

@@ -166,7 +166,10 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
 
 
 def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
-    """Find the warning by Pod name: the Job controller deletes the active Pods of a Job that fails."""
+    """Return the job's deleted Pod with the newest warning, and the warning; None if there is none.
+
+    Events are matched by Pod name, since the Job controller deletes the active Pods of a failed Job.
+    """
     names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
     created = metadata_of(case.job.parts[0]).get("creationTimestamp")
     warnings = []

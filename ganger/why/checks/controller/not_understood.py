@@ -61,7 +61,7 @@ class UnreadOrUnparsedJobCheck(Check):
 
 
 class ManagedByOtherControllerCheck(Check):
-    """A job names another controller than the usual one, which has made no Pod in this cluster."""
+    """Finds a job whose `managedBy` names another controller, and that has no Pod in this cluster."""
 
     codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
 
@@ -96,7 +96,7 @@ class ManagedByOtherControllerCheck(Check):
 
 
 class MissingTemplateSourceCheck(Check):
-    """A job names an object that has the templates of its Pods, and that does not exist."""
+    """Finds a job that takes its Pod templates from an object that does not exist."""
 
     codes = ("controller.objectMissing",)
 

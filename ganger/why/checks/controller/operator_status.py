@@ -27,14 +27,14 @@ from ganger.why.checks.common.job_parts import (
     parsed_top_level_job,
     unfinished_job_objects,
 )
-from ganger.why.checks.common.program_logs import if_it_lasts_prefix
+from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 _NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGroupTemplateNotFound")
 
 
 class OperatorStatusCheck(Check):
-    """The status of a job reports something other than its Pods suggest."""
+    """Reports what a job's status adds to its Pods' state, such as that it waits or is not ready."""
 
     codes = (Code.CONTROLLER_WAITS, Code.CONTROLLER_NOT_READY, "controller.note")
 
@@ -64,7 +64,7 @@ class OperatorStatusCheck(Check):
 
 
 def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
-    """Return True if all Pods run, except those that are only created once these are ready."""
+    """Return True if all existing Pods run, and the missing ones are created only once they are ready."""
     pods = list(filter(is_active, case.job.pods))
     if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
         return False
@@ -105,7 +105,7 @@ def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
         if probe
         else ()
     )
-    when = if_it_lasts_prefix(case, probe and probe[1], "if the probe goes on failing, ")
+    when = remedy_prefix_unless_stalled(case, probe and probe[1], "if the probe goes on failing, ")
     remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
         code=Code.CONTROLLER_NOT_READY,
@@ -157,18 +157,18 @@ class SchedulingBlockedConditionCheck(Check):
 
 
 class GenericControllerFaultCheck(Check):
-    """A part of a job, of a kind without its own reader, reports a fault in its status or an Event."""
+    """Finds a fault in the status or Events of a job object whose kind has no dedicated parser."""
 
     codes = ("controller.reportsFault",)
 
     def applies(self, case: Case) -> bool:
-        """Return True for an active job with a generic part, except on a copy, where no controller runs."""
+        """Return True if an active job has an object without a dedicated parser; False in a what-if."""
         top = parsed_top_level_job(case)
         is_going = top is None or not (top.has_ended or top.suspended)
         return case.forked_at is None and is_going and any(map(has_generic_status, case.job.parts))
 
     def run(self, case: Case) -> Iterator[Finding]:
-        """Yield the first reported fault. The top part's status and refused Pods have their own checks."""
+        """Yield the first reported fault. Other checks cover the top-level status and refused Pods."""
         parts = [part for part in case.job.parts if has_generic_status(part)]
         for part in parts:
             facts = None if part is case.job.parts[0] else part.facts
@@ -239,7 +239,7 @@ class ControllerWarningEventCheck(Check):
 
 
 def _refused_creation_after_last_pod(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
-    """Return a creation that was refused after the last Pod's, such as of the Pods' Service."""
+    """Find an Event, newer than all Pods, about a refused creation (say, of a Service), with its object."""
     last_created = max(pod.created_us for pod in case.job.pods)
     warnings = (
         (said, part)

@@ -35,8 +35,8 @@ from ganger.why.checks.common.program_logs import (
     KUEUE,
     check_program_runs_remedy,
     component_for_stage,
-    if_it_lasts_prefix,
     read_program_log_remedy,
+    remedy_prefix_unless_stalled,
 )
 
 
@@ -128,7 +128,7 @@ class PodsNotCreatedCheck(Check):
 
 
 def _controller_progress_clauses(case: Case, group: str) -> list[Phrase]:
-    """Return clauses on how far the controller has come. It creates a `group` before the Pods."""
+    """Return a clause if the controller never handled the job, or has not created its group object yet."""
     top = case.job.parts[0]
     if is_untouched_by_controller(case):
         return [(top.ref, " has no status, so no controller seems to have handled it")]
@@ -161,14 +161,14 @@ def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
         which = "it" if part is case.job.parts[0] else part.ref
         clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed ", which)]
         refusal = ": a webhook may refuse its update of the job"
-        remedies = (read_program_log_remedy(case, KUEUE, if_it_lasts_prefix(case), refusal),)
+        remedies = (read_program_log_remedy(case, KUEUE, remedy_prefix_unless_stalled(case), refusal),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     elif KUEUE_WORKLOAD.kind.resource in forbidden_resources(case.state):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
     elif case.has_read_kind(KUEUE_WORKLOAD):
         clauses = [waits, ("Kueue has created no Workload for it",)]
-        remedies = (check_program_runs_remedy(case, KUEUE, if_it_lasts_prefix(case)),)
+        remedies = (check_program_runs_remedy(case, KUEUE, remedy_prefix_unless_stalled(case)),)
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [
@@ -186,7 +186,7 @@ def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
 
 
 class NoOperatorCheck(PodsNotCreatedCheck):
-    """A job has no status, and no operator serves it. That matters even if its Pods would be refused, too."""
+    """Finds a job that has no status and no working operator, even if another cause also blocks it."""
 
     is_last_resort = False
 
@@ -201,18 +201,18 @@ class NoOperatorCheck(PodsNotCreatedCheck):
         return not case.kube_events_about(case.job.parts[0].uid) and lacks_operator(case)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        """Yield the findings, ranked after certain causes: the operator is only known by its name."""
+        """Yield the findings, ranked below proven causes, since the operator is only guessed by name."""
         return (replace(each, results_from=(Stage.QUEUE, Stage.CREATION)) for each in super().run(case))
 
 
 class GenericJobWithoutPodsCheck(Check):
-    """A job has no Pod, or none but those that have succeeded, and its kind does not say if it wants more."""
+    """Finds a job with no Pods, or only succeeded ones, whose desired number of Pods is unknown."""
 
     codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
-        """Return True for a generic job without live Pods, except on a copy, where no controller runs."""
+        """Return True for a job without a dedicated parser and without live Pods; False in a what-if."""
         job = case.job
         is_empty = (
             bool(job.parts) and job.wanted is None and all(pod.phase == "Succeeded" for pod in job.pods)

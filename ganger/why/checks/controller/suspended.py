@@ -73,7 +73,7 @@ class SuspendedCheck(Check):
 
 
 def _is_child_left_suspended(case: Case, part: JobPart) -> bool:
-    """Return True if Kueue resumed the whole job long ago, and `part` has no Workload of its own."""
+    """Return True if Kueue admitted the parent job long ago, and the child has no Workload of its own."""
     top = case.job.parts[0]
     is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
     return is_whole and is_workload_admitted(case) and bool(time_without_progress_us(case))
@@ -82,7 +82,7 @@ def _is_child_left_suspended(case: Case, part: JobPart) -> bool:
 class ScaledToZeroCheck(Check):
     """Finds a job that wants no Pod, since its replicas or its parallelism are 0.
 
-    A Job without parallelism has work left that it never does. A service with 0 replicas lacks nothing.
+    A Job with parallelism 0 counts as blocked, since it has work left. A service with 0 replicas does not.
     """
 
     codes = (Code.CONTROLLER_SCALED_TO_ZERO,)

@@ -32,7 +32,7 @@ class OutsideLimitRangeCheck(TemplateCheck):
             ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
             for broken in broken_bounds(pods.spec, limit_range):
                 yield Objection(
-                    _broken_bound_clauses(ref, broken),
+                    _violated_bound_clauses(ref, broken),
                     (resubmit_remedy(case, "within these bounds"), relax_bound_remedy(ref, broken)),
                 )
 
@@ -48,7 +48,7 @@ class OutsideLimitRangeCheck(TemplateCheck):
         )
 
 
-def _broken_bound_clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
+def _violated_bound_clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
     scope = "Pod" if broken.container is None else "container"
     who = "the Pod" if broken.container is None else f"container {broken.container}"
     rule = {
@@ -73,7 +73,7 @@ def _format_actual_value(broken: BrokenBound) -> str | None:
 
 
 def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
-    """Return a remedy that moves the bound as far as needed, or removes it if the Pod sets no value."""
+    """Return a remedy that relaxes a LimitRange bound enough, or removes it if the Pod sets no value."""
     value = _format_actual_value(broken)
 
     def set_or_remove_bound(manifest: Manifest) -> None:

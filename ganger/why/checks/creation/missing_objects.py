@@ -58,7 +58,7 @@ def _missing_account_objection(case: Case, name: str) -> Objection:
 
 
 class NamespaceTerminatingCheck(TemplateCheck):
-    """The namespace of a job is being deleted. No Event reports that: it cannot be created there either."""
+    """Finds that the job's namespace is being deleted. No Event shows this, as Events are refused too."""
 
     codes = ("creation.namespaceTerminating",)
 

@@ -43,7 +43,7 @@ class PodSecurityCheck(TemplateCheck):
             clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(violated)}",))
             yield Objection(
                 clauses,
-                (remedy, _lower_level_remedy(case, pod_security_violations(pods.spec, "baseline"))),
+                (remedy, _lower_security_level_remedy(case, pod_security_violations(pods.spec, "baseline"))),
                 level,
             )
 
@@ -70,7 +70,7 @@ def _enforced_level_clause(case: Case, level: str) -> Phrase:
     return Ref(NAMESPACE.name, "", case.ref.namespace), f" enforces the Pod Security level {level}"
 
 
-def _lower_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
+def _lower_security_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
     ref, level = Ref(NAMESPACE.name, "", case.ref.namespace), "privileged" if of_baseline else "baseline"
 
     def set_enforce_label(manifest: Manifest) -> None:

@@ -28,7 +28,7 @@ from ganger.why.checks.creation.template_check import CreationCheck
 
 
 class _JobQuotaShare(NamedTuple):
-    """The amounts of a quota that a half-created `job` `uses`, and that its missing Pods `need`."""
+    """The quota that a partly created job uses, and the quota that its missing Pods still need."""
 
     job: JobView
     uses: Counter[str]
@@ -40,7 +40,7 @@ class QuotaDeadlockCheck(CreationCheck):
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if not _is_half_created(case.job):
+        if not _is_idle_with_missing_pods(case.job):
             return
         quotas = [
             each
@@ -58,7 +58,7 @@ class QuotaDeadlockCheck(CreationCheck):
             yield from list(filter(None, found))[:1]
 
 
-def _is_half_created(job: JobView) -> bool:
+def _is_idle_with_missing_pods(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_pod_count(job):
         return False
@@ -67,7 +67,7 @@ def _is_half_created(job: JobView) -> bool:
 
 def _half_created_job_cases(case: Case) -> list[Case]:
     refs = all_jobs(case.cluster, case.state, case.ref.namespace)
-    return [each for ref in refs if _is_half_created((each := replace(case, ref=ref, level=0)).job)]
+    return [each for ref in refs if _is_idle_with_missing_pods((each := replace(case, ref=ref, level=0)).job)]
 
 
 def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> Finding | None:
@@ -114,7 +114,7 @@ def _job_size_sort_key(share: _JobQuotaShare) -> tuple[int, Ref]:
 def _lacking_resources(
     hard: Mapping[str, int], share: _JobQuotaShare, users: Sequence[_JobQuotaShare]
 ) -> list[str]:
-    """Return what `share` lacks for all its Pods if only `users` run besides, the scarcest first."""
+    """Return the resources whose quota is too small for the whole job beside `users`, GPUs first."""
     total = sum((each.uses for each in users if each is not share), share.uses + share.need)
     names = (name for name in hard if share.need[name] and total[name] > hard[name])
     return sorted(names, key=lambda name: gpus_first_key(base_resource_name(name)))

@@ -24,7 +24,7 @@ from ganger.why.checks.creation.template_check import is_creation_deferred, pods
 
 
 class QuotaUse(NamedTuple):
-    """The usage of a quota by the `pods` of a State, and what its status counts besides: `unseen`."""
+    """The usage of a ResourceQuota by each known Pod, plus the rest that its status counts (`unseen`)."""
 
     pods: list[tuple[Pod, dict[str, int]]]
     unseen: Counter[str]
@@ -41,8 +41,8 @@ class QuotaUse(NamedTuple):
 def usage_by_quota(case: Case, quotas: Sequence[Json]) -> dict[str, QuotaUse]:
     """Return the usage of each of `quotas`, by name.
 
-    The API server goes by the status of a quota, which also counts Pods that were not read. On a copy of the
-    cluster that part stays, and the rest follows the Pods of the copy.
+    The API server uses a quota's status, which also counts Pods that ganger has not read. In a what-if, their
+    usage stays fixed, and the usage of known Pods is recomputed.
     """
     now = case.cached(_pod_usages_in_namespace)
     before = now if case.original is None else case.original.cached(_pod_usages_in_namespace)
@@ -71,7 +71,7 @@ def _pod_usages_in_namespace(case: Case) -> list[tuple[Pod, Json, dict[str, int]
 def _has_ended_for_quota(case: Case, pod: Pod) -> bool:
     """Return True if `pod` has ended, or its deletion is overdue. Source: Kubernetes 1.34, QuotaV1Pod.
 
-    That adds the grace period to the deletionTimestamp, which has it already.
+    The grace period counts twice: Kubernetes adds it to the deletionTimestamp, which already includes it.
     """
     return pod.terminal or (
         pod.deletion is not None and case.now > pod.deletion.at + 2 * pod.deletion.grace * SECOND
@@ -105,7 +105,7 @@ def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[Qu
 
 
 def jobs_competing_for_quota(case: Case) -> list[Ref]:
-    """Return the first other jobs of the namespace whose controllers try to create Pods now."""
+    """Return a limited list of the namespace's other jobs whose controllers are trying to create Pods."""
     own = {part.ref for part in case.job.parts}
 
     def creates_pods(other: Case) -> bool:

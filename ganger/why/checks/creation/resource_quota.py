@@ -35,8 +35,8 @@ from ganger.domain.workloads.read_kinds.policies import (
     RESOURCE_QUOTA,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.blocking_jobs import with_wait_for_quota_users
-from ganger.why.checks.common.free_room import pods_make_room_for_successors
+from ganger.why.checks.awaited.blocking_jobs import with_quota_user_advice
+from ganger.why.checks.common.free_room import can_run_pods_in_turn
 from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
@@ -55,7 +55,7 @@ _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 
 
 class QuotaShortage(NamedTuple):
-    """The shortage of the resource `name` in a quota: its `hard` limit, and what is `used` and `needed`."""
+    """A shortage of one resource in a ResourceQuota: the hard limit, and the used and needed amounts."""
 
     quota: Ref
     name: str
@@ -156,7 +156,7 @@ class QuotaExceededCheck(CreationCheck):
 
 
 def _quota_has_enough_left(quota: Json, needed: Counter[str]) -> bool:
-    """Whether the status of `quota` shows that `needed` is left."""
+    """Return True if the quota's status shows enough unused quota for the needed amounts."""
     used = parse_quota_amounts((quota.get("status") or {}).get("used"))
     return all(
         needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_limits(quota).items()
@@ -223,7 +223,7 @@ def _quota_exceeded_finding(
     finding = replace(
         finding,
         is_used_by_others=not counts_ended_pods and frees_enough_quota(jobs),
-        never=not (case.job.bound or pods_make_room_for_successors(case))
+        never=not (case.job.bound or can_run_pods_in_turn(case))
         and any(gap.needed > gap.hard for gap in gaps),
     )
     if finding.never and case.level and not of_parts:
@@ -236,7 +236,7 @@ def _quota_exceeded_finding(
         )
     if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_pod_count(case.job):
         finding = (
-            with_wait_for_quota_users(case, finding, jobs, frees_enough_quota)
+            with_quota_user_advice(case, finding, jobs, frees_enough_quota)
             if finding.is_used_by_others
             else finding
         )
@@ -292,7 +292,7 @@ def _quota_ref(case: Case, name: str) -> Ref:
 
 
 def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
-    """The job of each Pod that a quota counts, by key. A Pod without an owner stands for itself."""
+    """Map the key of each Pod that a quota counts to its job, or to the Pod itself if it has no owner."""
     makers = case.makers
     node_of = ownership_index_for(case.state, makers, case.ref.namespace).node_of
     users = {

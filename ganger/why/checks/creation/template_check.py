@@ -27,7 +27,7 @@ _MOST_CLAUSES: Final = 4
 
 
 class Objection(NamedTuple):
-    """A reason why Pods of a template are refused. `name` is what the API server's message would name."""
+    """A reason why the API server refuses a template's Pods. `name` is the object or level to blame."""
 
     clauses: tuple[Phrase, ...]
     remedies: tuple[Remedy, ...] = ()
@@ -41,19 +41,19 @@ class CreationCheck(Check):
         return any(pods_to_create(case))
 
     def reported_refusal(self, case: Case) -> CreationRefusal | None:
-        """Return the API server's refusal for this cause, as a controller of the job reported it."""
+        """Return the API server's refusal that the job's Events show for this check's codes, or None."""
         return next((each for each in pods_to_create(case).refusals if each.code in self.codes), None)
 
 
 class TemplateCheck(CreationCheck):
-    """A cause that refuses all Pods of a template. The objects decide; without them, the Event does."""
+    """The base of checks for why a template's Pods are refused: judged from objects, else from Events."""
 
     @abstractmethod
     def objections(self, case: Case, pods: MissingPods) -> Iterable[Objection]:
-        """Yield the reasons for which the objects that were read refuse `pods`."""
+        """Yield the reasons why the API server would refuse the Pods, judged from the cluster's objects."""
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        """Return the objection that only an Event shows; None if the objects show that it is over."""
+        """Build an Objection from a refusal Event; None if the cluster's objects show that it is fixed."""
         return None
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -130,7 +130,7 @@ def awaits_controller_retry_findings(case: Case, refusal: CreationRefusal) -> It
 
 
 def _trigger_reconcile_commands(case: Case) -> tuple[str, ...]:
-    """Return the command that ends the backoff of the job's controller, if there is one."""
+    """Return a kubectl command that makes the job's controller retry at once; empty if none would."""
     top = case.job.parts[0]
     if top.reader is None or not top.reader.retries_on_change:
         return ()
@@ -145,7 +145,7 @@ def are_templates_readable(case: Case) -> bool:
 
 
 def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
-    """Return the remedy to submit the job again, as few templates can change. `change` edits each spec."""
+    """Return a remedy to submit the job again with changed templates. `change` edits each Pod spec."""
     part, paths = case.job.parts[0], [pods.role.path for pods in pods_to_create(case).pods]
     edits = () if change is None else template_edits(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")
@@ -153,7 +153,7 @@ def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], obj
 
 
 def delete_policy_remedy(ref: Ref) -> Remedy:
-    """Return a remedy that deletes a policy of the namespace, without a command: nothing restores it."""
+    """Return a remedy to delete a LimitRange or ResourceQuota. It has no command, as there is no undo."""
     return Remedy(
         kind="deletePolicy",
         phrase=("delete ", ref),
@@ -163,7 +163,7 @@ def delete_policy_remedy(ref: Ref) -> Remedy:
 
 
 def is_creation_deferred(case: Case, refusal: CreationRefusal | None) -> bool:
-    """Whether no controller tries now: the job is suspended, queued, or exists only on a copy."""
+    """Return True if no controller is creating the job's Pods: it is suspended, queued or a what-if."""
     facts = [part.facts for part in case.job.parts if part.facts is not None]
     if case.forked_at is not None or (facts and facts[0].suspended):
         return True

@@ -16,7 +16,7 @@ def is_blocked_by_gang_queue(case: Case) -> bool:
 
 
 def passes_gang_queue_after_change(case: Case) -> bool:
-    """Return True if, on a changed copy, the Queues admit a job whose earlier refusal they explained."""
+    """Return True if, in a what-if, the Volcano or KAI Queue admits a job that is new or was blocked."""
     before = case.original
     if before is None or not case.state.read_objects:
         return False
@@ -33,7 +33,7 @@ def passes_gang_queue_after_change(case: Case) -> bool:
 
 
 def borrowing_queue_clauses(case: Case) -> tuple[Phrase, ...]:
-    """Clauses on the Queues of Volcano that have more than their share of what the job waits for."""
+    """Return clauses naming the Volcano Queues that exceed their share of the resource the job needs."""
     if not case.state.read_objects:
         return ()
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck

@@ -26,7 +26,7 @@ from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_wait_for_quota_users
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_advice
 from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
 
@@ -60,7 +60,7 @@ class GangQueueCheck(Check):
         """Yield the findings for a gang whose queue exists."""
 
     def read_queues_and_gang(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
-        """All queues, and the gang of the job. None if the gang, its queue or one above that was not read."""
+        """Return all queues and the job's gang; None if the gang, its queue or an ancestor was not read."""
         unit, kind = case.unit, self.reader.queue_kind
         is_whole = case.has_read_kind(kind)
         if unit is None or unit.group is None or not (is_whole or any(case.objects(kind))):
@@ -136,7 +136,7 @@ class GangQueueCheck(Check):
     def over_limit_findings(
         self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
     ) -> Iterator[Finding]:
-        """One finding for each limit, that of the scarcest resource first."""
+        """Yield one finding for each exceeded queue limit, GPUs first."""
         for over in sorted(overruns, key=lambda each: gpus_first_key(each.resource)):
             used, asked = (amount_text(over.resource, each) for each in (over.used, over.asked))
             above = "" if over.queue == gang.queue else f", above its queue {gang.queue},"
@@ -191,13 +191,13 @@ class GangQueueCheck(Check):
 
     @abstractmethod
     def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
-        """Return the words after the queue's name: `may use 4 gpu (spec.resources.gpu.limit)`."""
+        """Describe a queue's limit, such as `may use 4 gpu (spec.resources.gpu.limit)`."""
 
     @abstractmethod
     def lift_limit_remedies(
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
-        """The changes that lift one limit."""
+        """Yield the remedies that would get the gang past one exceeded queue limit."""
 
 
 def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
@@ -227,7 +227,7 @@ def raise_queue_field_remedy(
 def _with_jobs_to_wait_for(
     case: Case, finding: Finding, users: Sequence[tuple[QueuedGang, int]], lacking: int
 ) -> Finding:
-    """Return `finding` with the jobs to wait for, and the stalled jobs that use the quota."""
+    """Add to `finding` which jobs must end to free enough quota, and which quota users are stalled."""
     if not (finding.is_used_by_others and should_examine_other_jobs(case)):
         return finding
     used: Counter[Ref] = Counter()
@@ -238,7 +238,7 @@ def _with_jobs_to_wait_for(
             used[case.job_of(case.state.pods[pod])] += amount
         elif not gang.is_abandoned:
             used[Ref.parse(gang.job)] += amount
-    return with_wait_for_quota_users(
+    return with_quota_user_advice(
         case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking
     )
 

@@ -130,7 +130,7 @@ def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | Non
 
 
 def _last_refusal_message(unit: SchedulingUnit) -> str:
-    """Return the logged refusal's message. No change on a copy lifts it, since the queues are not read."""
+    """Return the message of the queue's last logged refusal, even in a what-if; empty if there is none."""
     return "" if unit.reported.last_refusal is None else unit.reported.last_refusal.words.message
 
 
@@ -139,7 +139,10 @@ def _message_blames_quota(unit: SchedulingUnit) -> bool:
 
 
 def _quota_or_capacity_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
-    """Return the finding for a message of Volcano that the Queues do not explain. No test can lift it."""
+    """Return the finding for Volcano's quota message, which can also mean that the cluster is full.
+
+    Used when the Queue objects do not explain the message. In a what-if, the finding is "cannot tell".
+    """
     found = _over_quota_finding(unit, system)
     if unit.is_fork:
         return replace(found, code=Code.QUEUE_NOT_JUDGED, status=Effect.UNKNOWN)

@@ -109,7 +109,7 @@ def _describe_pool_label(pool: str) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class ReclaimAnalysis:
-    """Determines which Pods KAI would evict for `gang`, or why none. `is_changed`: after a remedy."""
+    """Determines which Pods KAI would evict for a gang, or why none. `is_changed` marks a what-if."""
 
     case: Case
     tree: GangQueues
@@ -136,7 +136,7 @@ class ReclaimAnalysis:
 
     @cached_property
     def _cluster_shortage(self) -> dict[str, int]:
-        """Return what the whole cluster lacks by resource, including claimed GPUs, which no node lists."""
+        """Return by resource how much the cluster lacks for the gang, including GPUs from DRA claims."""
         asked = sum_by_resource((self.gang.step, *(each.allocated for each in self.tree.gangs.values())))
         return {name: asked[name] - has for name, has in self.shares.total.items() if name in self.gang.step}
 
@@ -145,7 +145,7 @@ class ReclaimAnalysis:
         short = [name for name, amount in self._cluster_shortage.items() if amount > 0]
         return min(short or self.gang.step, key=gpus_first_key, default="")
 
-    def _fits_without_victims(self, victims: Sequence[KaiVictim]) -> bool:
+    def _fits_after_evicting(self, victims: Sequence[KaiVictim]) -> bool:
         freed = sum_by_resource(each.amounts for each in victims)
         if any(amount > freed.get(name, 0) for name, amount in self._cluster_shortage.items()):
             return False
@@ -154,18 +154,18 @@ class ReclaimAnalysis:
         return room.count_fitting_pods(pods[key] for key in self.gang.needed) == len(self.gang.needed)
 
     def _first_sufficient_victims(self, victims: Iterable[KaiVictim]) -> list[KaiVictim] | None:
-        """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
+        """Return the shortest prefix of `victims` whose eviction lets the gang fit; None if none does."""
         every, most = list(victims), 1
-        while not self._fits_without_victims(every[:most]):
+        while not self._fits_after_evicting(every[:most]):
             if most >= len(every):
                 return None
             most *= 4
         return every[
-            : bisect_left(range(most), True, key=lambda some: self._fits_without_victims(every[:some]))
+            : bisect_left(range(most), True, key=lambda some: self._fits_after_evicting(every[:some]))
         ]
 
     def victims_at_time(self, at: int) -> list[KaiVictim] | None:
-        """Return what KAI would evict `at` a time to start the gang; None if it may not evict enough."""
+        """Return the victims that KAI would evict for the gang at a given time; None if too few."""
         free = [each for each in self._victim_candidates if max(each.until, self.gang.delayed_until) <= at]
         others = () if self.shares.doubts else reclaimable_victims(self.tree, self.shares, self.gang, free)
         found = self._first_sufficient_victims(others)
@@ -176,7 +176,7 @@ class ReclaimAnalysis:
         )
 
     def findings(self) -> list[Finding]:
-        """Return why KAI reclaims nothing. Where all jobs are asked about, equal gangs share the answer."""
+        """Return findings on why KAI evicts nothing for the gang. Identical gangs share a cached result."""
         case, gang = self.case, self.gang
         if case.shared is None:
             return list(self._compute_no_reclaim_findings())
@@ -188,9 +188,9 @@ class ReclaimAnalysis:
         )
 
     def _compute_no_reclaim_findings(self) -> Iterator[Finding]:
-        """Yield nothing if the gang has room, or would have none even without all preemptible jobs."""
-        if self._fits_without_victims(()) or not (
-            self.tree.problems or self._fits_without_victims(self._victim_candidates)
+        """Yield why KAI evicts nothing for the gang, unless it already fits or no eviction would help."""
+        if self._fits_after_evicting(()) or not (
+            self.tree.problems or self._fits_after_evicting(self._victim_candidates)
         ):
             return
         if now := self.victims_at_time(self.case.now):
@@ -262,7 +262,7 @@ class ReclaimAnalysis:
         return queue_ref(queue), f" uses {used} with a share of {share}"
 
     def _raise_quota_remedies(self) -> Iterator[Remedy]:
-        """Yield a remedy that raises the quota of the fewest queues, from its own up, that let it reclaim."""
+        """Yield a remedy that raises the quota of the gang's queue and enough parents to allow reclaim."""
         raised: list[tuple[str, str, int]] = []
         for queue in self.tree.path_to_root(self.gang.queue):
             overruns = self.tree.find_exceeded_limits(queue, QUOTA, queue.quota, self.gang.step)
@@ -272,7 +272,7 @@ class ReclaimAnalysis:
                 return
 
     def raise_quota_or_limit_remedy(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
-        """Raise the `quota` or the `limit` to `amounts`, each with its queue and resource."""
+        """Return a remedy that raises Queues' `quota` or `limit`, given (queue, resource, new amount)."""
         queues, parts = dict(self.tree.queues), []
         for name, resource, amount in amounts:
             queue = queues[name]
@@ -333,7 +333,7 @@ class ReclaimAnalysis:
 
 
 def _with_kai_victims_deleted(remedy: Remedy, victims: Sequence[KaiVictim]) -> Remedy:
-    """Add to `remedy` the evictions that KAI makes after it, so that its test includes them."""
+    """Add the evictions that KAI would make to the remedy, so that a what-if of it includes them."""
     if not (pods := tuple(key for each in victims for key in each.pods)):
         return remedy
     edits = (*remedy.edits, *(DeleteObject("Pod", key) for key in pods))

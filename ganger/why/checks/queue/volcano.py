@@ -74,7 +74,7 @@ class VolcanoQueueCheck(GangQueueCheck):
                 *exceeded_overcommit_limits(tree, gang),
                 *exceeded_weighted_shares(*assume_enqueued(tree, gang)),
             ]
-            overruns = later if later and not _planned_job_lacks_nodes(case) else []
+            overruns = later if later and not _whole_job_does_not_fit(case) else []
         yield from self.over_limit_findings(case, tree, gang, overruns)
 
     def borrower_clauses(self, case: Case) -> Iterator[Phrase]:
@@ -125,20 +125,20 @@ class VolcanoQueueCheck(GangQueueCheck):
 
 
 def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> QuotaOverrun | None:
-    """The scarcest resource for which the size of the cluster is the limit of the queue.
+    """Return the overrun if the gang exceeds the cluster's capacity, which caps its queue; else None.
 
-    Not every configuration has this limit, so Volcano must have blamed the queue. On a copy, a plain lack
-    of free nodes is left to the scheduling stage.
+    Only some Volcano configurations have this cap, so it counts only if Volcano's message blames the queue.
+    In a what-if, a plain lack of free nodes is left to the scheduling checks.
     """
     if case.unit is None or not case.unit.reported.reports_volcano_queue_quota:
         return None
     over = min(
         exceeded_cluster_capacity(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None
     )
-    return None if over is None or (case.original is not None and _planned_job_lacks_nodes(case)) else over
+    return None if over is None or (case.original is not None and _whole_job_does_not_fit(case)) else over
 
 
-def _planned_job_lacks_nodes(case: Case) -> bool:
+def _whole_job_does_not_fit(case: Case) -> bool:
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
     plan = plan_job_with_all_pods(case)
@@ -149,7 +149,7 @@ def _planned_job_lacks_nodes(case: Case) -> bool:
 
 
 def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
-    """Cap `minResources` at what the largest needed Pods request, if the job was changed on a copy."""
+    """Return the gang with `minResources` lowered to what its Pods request, if a what-if changed the job."""
     job, before = case.job, (case.original or case).job
     if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
         return gang

@@ -27,7 +27,7 @@ from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, 
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
-from ganger.why.checks.scheduling.unplaced_pods import describe_pending_by_role
+from ganger.why.checks.scheduling.unplaced_pods import describe_pending_if_same_role
 
 _DAEMON_SET_LABEL: Final = "pod-template-generation"
 """The label that a DaemonSet gives to its Pods."""
@@ -40,10 +40,10 @@ class NodeDeadlockCheck(Check):
         job = case.job
         if case.ref.kind == "Pod" and job.pending and case.shared is None and case.forked_at is None:
             job = replace(case, ref=case.job_of(job.pending[0])).job
-        if not _is_half_started(job) or _can_place_remaining_pods(FreeRoom(case.state), job):
+        if not _is_idle_and_partly_bound(job) or _can_place_remaining_pods(FreeRoom(case.state), job):
             return
         own_keys = {pod.key for pod in job.pods}
-        begun = _half_started_jobs(case.state, case)
+        begun = _idle_partly_bound_jobs(case.state, case)
         others = [each for each in begun if own_keys.isdisjoint(pod.key for pod in each.pods)]
         if not others:
             return
@@ -59,7 +59,9 @@ class NodeDeadlockCheck(Check):
         ):
             return
         rivals = [
-            each for each in stuck[1:] if _is_blocked_by(room, job, each) and _is_blocked_by(room, each, job)
+            each
+            for each in stuck[1:]
+            if _is_job_blocked_by_other(room, job, each) and _is_job_blocked_by_other(room, each, job)
         ]
         rivals.sort(key=lambda each: (len(each.bound), each.ref))
         victims = _choose_deadlock_victims(room, job, rivals)
@@ -77,7 +79,7 @@ class NodeDeadlockCheck(Check):
             PODS,
         )
         theirs = _format_total_request(resource, [pod for each in rivals for pod in each.bound])
-        lacking = describe_pending_by_role(job, _lacking_pod_count(job)) or count_noun(
+        lacking = describe_pending_if_same_role(job, _lacking_pod_count(job)) or count_noun(
             _lacking_pod_count(job), "more Pod"
         )
         needs = (
@@ -95,7 +97,7 @@ def _deferred_pod_count(job: JobView) -> int:
 
 
 def _pending_and_deferred_pods(job: JobView) -> list[Pod]:
-    """Return the pending Pods. In a job with one role, these also stand for the deferred Pods."""
+    """Return the pending Pods; for a job with one role, plus a stand-in for each Pod created later."""
     facts = job.parts[0].facts if job.parts else None
     return [
         *job.pending,
@@ -104,31 +106,31 @@ def _pending_and_deferred_pods(job: JobView) -> list[Pod]:
 
 
 def _lacking_pod_count(job: JobView) -> int:
-    """Count the awaited Pods that the job needs."""
+    """Return how many more Pods the job needs on nodes."""
     lacking = (needed_pod_count(job) or len(job.bound) + len(job.pending)) - len(job.bound)
     awaited = len(_pending_and_deferred_pods(job))
     return min(lacking, awaited) if lacking <= len(job.pending) + _deferred_pod_count(job) else lacking
 
 
-def _is_half_started(job: JobView) -> bool:
+def _is_idle_and_partly_bound(job: JobView) -> bool:
     return is_idle_until_all_pods_run(job) and 0 < _lacking_pod_count(job) <= len(
         _pending_and_deferred_pods(job)
     )
 
 
 @once_per_state
-def _half_started_jobs(state: State, case: Case) -> list[JobView]:
+def _idle_partly_bound_jobs(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_pods_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
     refs = {top_level_job_of(case.cluster, state, pod) for pod in real}
     views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *SERVICE_KINDS))
-    return list(filter(_is_half_started, views))
+    return list(filter(_is_idle_and_partly_bound, views))
 
 
 @once_per_state
 def _service_and_daemon_pods(state: State, case: Case) -> list[Pod]:
     """Return the bound Pods of services and DaemonSets, except those of half-started jobs."""
-    begun = {pod.key for job in _half_started_jobs(state, case) for pod in job.bound}
+    begun = {pod.key for job in _idle_partly_bound_jobs(state, case) for pod in job.bound}
     return [
         pod
         for pod in state.pods.values()
@@ -142,7 +144,7 @@ def _can_place_remaining_pods(room: FreeRoom, job: JobView) -> bool:
 
 
 def _deadlocked_jobs(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
-    """Return those of `jobs` that can never get all Pods, in order. Their Pods stay taken from `room`."""
+    """Return the jobs that can never get all their Pods, in order; subtracts their Pods from `room`."""
     for job in jobs:
         room.subtract_pods(job.bound)
     while done := {job.ref: job for job in jobs if _can_place_remaining_pods(room, job)}:
@@ -152,7 +154,7 @@ def _deadlocked_jobs(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
     return jobs
 
 
-def _is_blocked_by(room: FreeRoom, job: JobView, other: JobView) -> bool:
+def _is_job_blocked_by_other(room: FreeRoom, job: JobView, other: JobView) -> bool:
     """Return True if `other` uses, on a node that `job` could use, a resource that `job` is short of."""
     nodes = {
         node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.eligible_nodes(pod)
@@ -167,7 +169,7 @@ def _is_blocked_by(room: FreeRoom, job: JobView, other: JobView) -> bool:
 
 
 def _choose_deadlock_victims(room: FreeRoom, job: JobView, rivals: Sequence[JobView]) -> list[JobView]:
-    """The rivals that must go so that `job` completes; none if it does not even without all of them."""
+    """Return the rival jobs to delete so that `job` gets all its Pods; empty if deleting all won't do."""
     for rival in rivals:
         room.subtract_pods(rival.bound, -1)
     is_enough, victims = _can_place_remaining_pods(room, job), []

@@ -27,7 +27,7 @@ _ACTIONS: Final = {
 
 
 class WithheldPreemptionCheck(Check):
-    """The job has victims, but evicts none: its preemption is paused, or its binding would then fail."""
+    """Finds a job that could preempt but does not: preemption is paused, or its binding would fail."""
 
     codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)
 
@@ -66,7 +66,7 @@ def _preemption_pause_end(case: Case) -> str | None:
 
 
 def _preemption_message(case: Case) -> str:
-    """Return the scheduler's message on the job's preemption: from its store, or else the conditions."""
+    """Return the message on the job's preemption: from ganger's log, or Pod conditions if it observes."""
     if (unit := case.unit) is None or unit.scheduling_state not in (
         SchedulingState.REFUSED,
         SchedulingState.FITS,

@@ -55,11 +55,11 @@ class AvoidedNodesCheck(Check):
         elif unit.reported.mentions_avoided_nodes:
             yield _reported_avoidance_finding(case, unit)
         elif case.state.gpu.setbacks.refusals and case.forked_at is None:
-            yield from _node_tried_last_findings(case)
+            yield from _deprioritized_node_findings(case)
 
 
-def waits_for_avoided_nodes(case: Case) -> bool:
-    """Whether the avoided nodes are the cause, so that the answer must not blame a lack of capacity."""
+def is_blocked_by_avoided_nodes(case: Case) -> bool:
+    """Return True if the job waits because it avoids nodes that refused Pods, not for lack of capacity."""
     if (unit := case.unit) is not None and unit.reported.mentions_avoided_nodes:
         return unit.starts_only_in_dry_run and not unit.reported.withholds_preemption
     state, entity = case.state, entity_refused_by_gpu_policy(case)
@@ -90,7 +90,7 @@ def _state_without_node_refusals(state: State) -> State:
 
 
 def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> Finding:
-    nodes, is_cause = list(avoided), case.cached(waits_for_avoided_nodes)
+    nodes, is_cause = list(avoided), case.cached(is_blocked_by_avoided_nodes)
     clauses: list[Phrase] = [
         (describe_avoided_node(node, avoided[node], case.now),) for node in nodes[:_MAX_NODES_DESCRIBED]
     ]
@@ -149,8 +149,8 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
 
 
 def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
-    """Return the finding on avoided nodes from a Pod's condition, without `ganger schedule`'s store."""
-    is_cause, which = case.cached(waits_for_avoided_nodes), "nodes that have refused Pods"
+    """Return the finding that the job avoids faulty nodes, when only a Pod's condition shows this."""
+    is_cause, which = case.cached(is_blocked_by_avoided_nodes), "nodes that have refused Pods"
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
@@ -169,7 +169,7 @@ def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
     )
 
 
-def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
+def _deprioritized_node_findings(case: Case) -> Iterator[Finding]:
     """Yield a finding if the job skips no node, but waits after a node or a binding has refused it."""
     refusals = case.cached(_node_refusals_of_job)
     if not refusals or not (

@@ -24,8 +24,8 @@ from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.program_logs import (
     component_for_stage,
-    if_it_lasts_prefix,
     read_program_log_remedy,
+    remedy_prefix_unless_stalled,
     time_without_progress_us,
 )
 from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
@@ -47,7 +47,7 @@ class FitsOrCannotTellCheck(Check):
         if unit is None or unit.is_scheduled_by_ganger or waits_for_kai_binder(case):
             return
         if unit.lacks_needed_member:
-            yield _needed_member_finding(unit)
+            yield _lacks_needed_member_finding(unit)
         elif unit.scheduling_state is SchedulingState.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
@@ -64,7 +64,7 @@ class FitsOrCannotTellCheck(Check):
             yield _cannot_tell_finding(case, unit, doubt)
 
 
-def _needed_member_finding(unit: SchedulingUnit) -> Finding:
+def _lacks_needed_member_finding(unit: SchedulingUnit) -> Finding:
     return Finding(
         code=Code.SCHEDULING_NEEDED_MEMBER,
         status=Effect.BLOCKS,
@@ -123,9 +123,9 @@ def _failed_to_bind(pod: Pod) -> bool:
 
 
 def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
-    """Return the finding for an error of the scheduler. It tries again, so a new error may pass."""
+    """Return the finding for a scheduler error. It counts as blocking only once the job is stalled."""
     log = read_program_log_remedy(
-        case, component_for_stage(case, Stage.SCHEDULING), if_it_lasts_prefix(case, said)
+        case, component_for_stage(case, Stage.SCHEDULING), remedy_prefix_unless_stalled(case, said)
     )
     return Finding(
         code=Code.SCHEDULING_ERROR,
@@ -140,7 +140,7 @@ def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
 
 
 def _reason_to_doubt_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
-    state, pods, reasons = unit.state, unit.pods, unit.reported.unjudged_reasons
+    state, pods, reasons = unit.state, unit.pods, unit.reported.unmodelled_refusal_reasons
     if not state.is_observe_only:
         return None
     names = tuple(
@@ -180,7 +180,7 @@ def _reason_to_doubt_refusal(unit: SchedulingUnit) -> UnknownReason | None:
         text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
         return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
-        classify_reason, unit.reported.unjudged_reasons
+        classify_reason, unit.reported.unmodelled_refusal_reasons
     ):
         text = "its scheduler names a plugin or an extender that ganger does not model"
         return UnknownReason(text, (CauseKind.PLUGIN.value,))

@@ -56,7 +56,7 @@ class _ResourceFault(NamedTuple):
 
 
 class MissingResourceCheck(Check):
-    """A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
+    """Finds a requested extended resource whose devices are unhealthy, or that no node offers."""
 
     codes = (
         "scheduling.devicesUnhealthy",
@@ -79,7 +79,7 @@ class MissingResourceCheck(Check):
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
                 lack = self._diagnose_resource(case, resource, pods)
-                if lack is None or not _job_needs_these_pods(case, pods) or _is_node_coming(case):
+                if lack is None or not _job_needs_these_pods(case, pods) or _is_autoscaler_adding_node(case):
                     continue
                 reported.add(resource)
                 yield Finding(
@@ -156,7 +156,7 @@ class MissingResourceCheck(Check):
     def _zero_capacity_fault(
         self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool
     ) -> _ResourceFault:
-        """Diagnose nodes that report 0. Only labels distinguish lost devices from a node without any."""
+        """Diagnose nodes with capacity 0: a plugin fault if labels indicate devices, else no devices."""
         none = (
             f"no {'suitable ' if is_offered else ''}node has {resource}: "
             f"its capacity is 0 on {first_few(nodes)}"
@@ -173,7 +173,7 @@ class MissingResourceCheck(Check):
     def _device_plugin_fault(
         self, case: Case, resource: str, nodes: Sequence[str], none: str
     ) -> _ResourceFault:
-        """Diagnose nodes whose labels indicate devices. A plugin that runs, or offers others, is not gone."""
+        """Diagnose why labelled nodes lack a resource: the plugin offers others or none, or is absent."""
         tell, facts = f"the labels of {first_few(nodes)} indicate devices", case.state.nodes.facts
         if others := _same_vendor_resources(
             resource, (name for node in nodes for name in _device_resources_of(facts(node)))
@@ -279,7 +279,7 @@ def _job_needs_these_pods(case: Case, pods: Sequence[Pod]) -> bool:
     return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
 
 
-def _is_node_coming(case: Case) -> bool:
+def _is_autoscaler_adding_node(case: Case) -> bool:
     return any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
 
 
@@ -310,7 +310,7 @@ class DeviceClassResourceCheck(Check):
     codes = ("scheduling.resourceOfDeviceClass",)
 
     def applies(self, case: Case) -> bool:
-        """Return True for an observed cluster with DeviceClasses. A simulated one allocates them."""
+        """Return True for a real cluster with DeviceClasses; a simulation does allocate such resources."""
         state = case.state
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
@@ -351,7 +351,7 @@ def _has_device_plugin(state: State, resource: str) -> bool:
 
 
 class KaiGpuMemoryCheck(Check):
-    """A Pod asks KAI for memory of one GPU, and no node has a label that shows so much.
+    """Finds Pods that ask KAI for more GPU memory than any node's `nvidia.com/gpu.memory` label shows.
 
     KAI knows the memory of a GPU only from that label. Source: KAI 0.17.0, getNodeGpuMemory and its
     predicates.

@@ -31,7 +31,7 @@ from ganger.why.checks.common.free_room import (
     non_gang_job_never_fits,
 )
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
-from ganger.why.checks.scheduling.faulty_nodes import waits_for_avoided_nodes
+from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
 from ganger.why.checks.scheduling.unplaced_pods import (
     pods_summary_phrase,
@@ -55,7 +55,7 @@ class PodsDoNotFitCheck(Check):
             return
         if any(map(was_binding_refused, unit.pods)) or unit.reported.mentions_refused_binding:
             return  # there was room: the stage `binding` has the cause
-        if case.cached(is_blocked_by_reservations) or case.cached(waits_for_avoided_nodes):
+        if case.cached(is_blocked_by_reservations) or case.cached(is_blocked_by_avoided_nodes):
             return
         if is_preemption_withheld(case) or unit.lacks_needed_member:
             return
@@ -110,14 +110,14 @@ class PodsDoNotFitCheck(Check):
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:
-    """Return the dry run's agreement; None in place of False if avoided nodes count: it knows none."""
+    """Return whether the dry run agrees with the scheduler; None if avoided nodes may explain a mismatch."""
     return unit.dry_run.agrees_with_scheduler or (
         None if unit.reported.mentions_avoided_nodes else unit.dry_run.agrees_with_scheduler
     )
 
 
 def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """Yield remedies for a part of a GPU. The search finds none, since it sees no request."""
+    """Yield remedies for Pods that need a fraction of a GPU, which the general remedy search misses."""
     if unit.is_scheduled_by_ganger or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
     from ganger.why.trial.volcano_kai_rules import NO_SHARED_GPU
@@ -143,7 +143,10 @@ def _describe_flavor_selectors(case: Case) -> str:
 
 
 def _victims_have_lower_priority(unit: SchedulingUnit, victims: Iterable[str]) -> bool:
-    """Return True if all victims have a lower priority. Those of a released gang need not."""
+    """Return True if all preemption victims have a lower priority than the job.
+
+    Under the policy `gpu`, the Pods of a released gang can be victims at any priority.
+    """
     pods, entity = (unit.state.pods[key] for key in victims if key in unit.state.pods), unit.entity
     if unit.state.policy is None or entity is None:
         return True
@@ -164,7 +167,7 @@ def _is_capacity_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | 
 
 
 def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
-    """Count the Pods that wait with `unit`; of single Pods, also the equal and the refused ones."""
+    """Count the pending Pods of `unit`, plus the job's ungated ones that are alike or were refused."""
     own, shapes = {pod.key for pod in unit.pods}, {pod.spec.shape for pod in unit.pods}
     return sum(
         pod.key in own or (not pod.spec.gates and (pod.spec.shape in shapes or pod.condition is not None))
@@ -173,9 +176,9 @@ def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
 
 
 def _with_uncreated_followers_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
-    """Return the refusal `finding` with a clause if its figures count Pods that do not exist yet.
+    """Add a clause to `finding` if its Pod counts include follower Pods that do not exist yet.
 
-    Under the policy `gpu`, a leader is tried with the Pods that its operator makes once it has a node.
+    The policy `gpu` schedules a leader together with the Pods that are created once the leader has a node.
     """
     every = with_follower_placeholders(unit.state, unit.group, unit.pods)
     if len(every) == len(unit.pods):
@@ -252,7 +255,7 @@ def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusivePlacement, 
 
 
 def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """Yield the remedy `--policy gpu` if packing would leave room for a `unit` that fits empty nodes."""
+    """Yield the remedy `--policy gpu` if bin-packing the running Pods would have left enough GPUs."""
     state, entity, cause = unit.state, unit.entity, unit.analysis.cause
     if state.policy is not None or not unit.is_scheduled_by_ganger or not unit.level or entity is None:
         return

@@ -125,7 +125,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
 
 
 def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: Finding) -> Finding:
-    """Add the difference to `finding` if the job has all its Pods, but its gang's minimum is higher."""
+    """Add a clause and remedies to `finding` if the gang's minimum exceeds the job's number of Pods."""
     job, group = case.job, unit.group
     if group is None or not job.parts or job.missing:
         return finding
@@ -147,7 +147,7 @@ def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: F
 
 
 def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:
-    """Build the finding. A scheduler that blames nodes or a quota has tried the job, so does not agree."""
+    """Build a finding that the job was not attempted. `agrees` is None if messages blame nodes or quota."""
     is_reported = unit.reported.refusal is not None and not causes_in_messages(unit.reported.messages)
     agrees = (
         (unit.reported.gating_system is not None or unit.dry_run.refuses_at_refusal_time)

@@ -59,7 +59,7 @@ class OwnReservationCheck(Check):
             (each for each in active_reservations(state, case.now) if name in each.entities), None
         )
         if reservation is None:
-            yield from _kept_place_expired_findings(case, name)
+            yield from _expired_reservation_findings(case, name)
             yield from _why_no_reservation_findings(case)
         elif reservation.purpose is ReservationPurpose.LONG_WAIT:
             yield _held_nodes_finding(case, reservation)
@@ -108,7 +108,7 @@ def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_
 
 
 def _gpu_policy_job_name(case: Case) -> str | None:
-    """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
+    """Return the name under which the policy `gpu` tracks the job, even one without Pods; else None."""
     state, record = case.state, case.record
     if isinstance(record, Group):
         return state.forest.root_entity_name(record.key, record.kind)
@@ -119,8 +119,8 @@ def _gpu_policy_job_name(case: Case) -> str | None:
     return gpu_policy_job_subject(case)
 
 
-def _kept_place_expired_findings(case: Case, name: str) -> Iterator[Finding]:
-    """Yield a finding if the hour has passed for which a gang that lost Pods keeps its nodes."""
+def _expired_reservation_findings(case: Case, name: str) -> Iterator[Finding]:
+    """Yield a finding if a gang lost Pods, and the one-hour reservation of its nodes has expired."""
     record = case.state.gpu.jobs.get(name)
     if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
         return
@@ -144,7 +144,7 @@ def _blocking_pods_by_node(case: Case, reservation: Reservation) -> dict[str, li
 
 
 def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
-    """Yield clauses on the jobs in the way, and by when they end if all have deadlines."""
+    """Yield clauses naming the jobs still on the reserved nodes, and their last deadline if all have one."""
     pods = [pod for on_node in left.values() for pod in on_node]
     if jobs := jobs_owning_pods(case, pods):
         yield (
@@ -176,9 +176,13 @@ def _held_nodes_finding(case: Case, reservation: Reservation) -> Finding:
 
 
 def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
-    """Yield why no nodes are reserved for the job. Equal jobs share all but what depends on age."""
+    """Yield a finding on why no nodes are reserved for the job."""
     first, unit = representative_case(case), case.unit
-    if (need := first.cached(_demand_for_hold)) is None or unit is None or (entity := unit.entity) is None:
+    if (
+        (need := first.cached(_pods_to_reserve_nodes_for)) is None
+        or unit is None
+        or (entity := unit.entity) is None
+    ):
         return
     no_hold = explain_no_hold(case.state, entity, case.now, like=need.entity)
     if may_have_unlogged_reservations(first) and (
@@ -200,14 +204,14 @@ def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
 
 
 class _HoldDemand(NamedTuple):
-    """A refused `entity` needs nodes for `needed` of its `pods`."""
+    """A refused job's Pods, and how many of them need reserved nodes."""
 
     entity: Entity
     pods: Sequence[Pod]
     needed: int
 
 
-def _demand_for_hold(case: Case) -> _HoldDemand | None:
+def _pods_to_reserve_nodes_for(case: Case) -> _HoldDemand | None:
     """Return the Pods to reserve nodes for; None unless the job is below its minimum and could fit."""
     state, entity = case.state, entity_refused_by_gpu_policy(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
@@ -225,12 +229,12 @@ def _demand_for_hold(case: Case) -> _HoldDemand | None:
 
 
 def _never_ending_blocker_jobs(case: Case) -> list[Ref]:
-    need = case.cached(_demand_for_hold)
+    need = case.cached(_pods_to_reserve_nodes_for)
     return [] if need is None else jobs_owning_pods(case, _never_ending_blocker_pods(case, *need))
 
 
 def _never_ending_blocker_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:
-    """The Pods of others that are not expected to end, if they alone keep `needed` of `pods` from fitting."""
+    """Return other jobs' Pods that are not expected to end, if they alone stop the job from fitting."""
     state, room = case.state, FreeRoom(case.state, is_empty=True)
     forecast, lasting = Forecast(state, case.now, entity.name), []
     shapes = {pod.spec.shape: pod for pod in pods}

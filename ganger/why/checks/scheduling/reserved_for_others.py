@@ -77,7 +77,7 @@ def _reserved_nodes_summary(case: Case) -> Phrase:
 
 
 def _latest_backfill_deadline(case: Case) -> int | None:
-    """Return the latest deadline with which the job may use all reserved room; None if there is none."""
+    """Return the latest deadline that would let the job backfill the reserved nodes; None if none would."""
     ends = [each.expected_end_us or 0 for each, _ in case.cached(_blocking_reservations)]
     return min(ends) if min(ends) > case.now + SECOND else None
 
@@ -106,7 +106,7 @@ def _unlogged_reservation_findings(case: Case) -> Iterator[Finding]:
 
 
 def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
-    """Yield a finding on held nodes from a Pod's condition, for use without `ganger schedule`'s store."""
+    """Yield a finding if a Pod's condition reports that nodes are reserved for another job."""
     unit = case.unit
     if (
         unit is not None
@@ -127,7 +127,7 @@ def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
 
 
 def entity_refused_by_gpu_policy(case: Case) -> Entity | None:
-    """Return the entity that waits for room under the policy `gpu`; None for a preemptor, which has room."""
+    """Return the job's queue entry if the policy `gpu` found no room, even by preemption; else None."""
     if case.state.policy is None or (unit := case.unit) is None:
         return None
     if unit.scheduling_state is not SchedulingState.REFUSED or unit.entity is None:
@@ -138,7 +138,7 @@ def entity_refused_by_gpu_policy(case: Case) -> Entity | None:
 
 
 def is_blocked_by_reservations(case: Case) -> bool:
-    """Return True if the job would start if no room were reserved for others, and only then."""
+    """Return True if the job does not fit now, but would fit without the reservations for other jobs."""
     state, entity = case.state, entity_refused_by_gpu_policy(case)
     if entity is None or not case.cached(_blocking_reservations):
         return False
@@ -177,7 +177,7 @@ def entity_fits_with_node_usage(state: State, entity: Entity, usage: NodeUsage) 
 
 
 def _blocking_reservations(case: Case) -> list[tuple[Reservation, list[str]]]:
-    """The reservations of others, each with the nodes on which it leaves fewer places to the job."""
+    """Return other jobs' reservations, each with the nodes where it lets fewer of this job's Pods fit."""
     state, entity = case.state, entity_refused_by_gpu_policy(case)
     if entity is None or not (others := reservations_for_others(state, entity, case.now)):
         return []
@@ -245,7 +245,7 @@ def job_of_waiting_entity(case: Case, entity: str) -> Ref:
 
 
 def jobs_owning_pods(case: Case, pods: Iterable[Pod]) -> list[Ref]:
-    """Return the owner of each of `pods`; else its gang, or the Pod itself. Each comes once."""
+    """Return the distinct jobs that own `pods`. A Pod without an owner counts as its gang, or itself."""
     by_entity = {case.state.entity_name(pod): pod.manifest for pod in pods}
     manifests = case.manifests_at(list(by_entity.values()))
     subjects = (owning_job_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())

@@ -30,7 +30,7 @@ from ganger.why.checks.common.job_parts import metadata_of
 
 
 class _StalledRollout(NamedTuple):
-    """`old` Pods run, and `new` ones wait. `sets` are the ReplicaSets that were read, the newest last."""
+    """A stalled rolling update: its running old Pods, pending new Pods, and ReplicaSets (newest last)."""
 
     case: Case
     limits: RollingUpdateLimits
@@ -138,31 +138,31 @@ def _shortage_caused_by_old_pods(stalled: _StalledRollout) -> str:
 
 
 def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
-    """Return strategy changes, tested with new Pods alone. `step` new Pods must start together."""
+    """Return remedies that change the Deployment's strategy so that `step` new Pods can start together."""
     replicas, bound = stalled.limits.replicas, len(stalled.case.job.bound)
     end, down = stalled.replica_set_edits(new=replicas), min(max(replicas - bound, 0) + step, replicas)
     recreate = {"type": "Recreate", "rollingUpdate": None}
     remedies = [
-        _with_loss_of_stopped_pods(
+        _with_cost_of_stopping_pods(
             stalled, _change_strategy_remedy(stalled, "the strategy", "Recreate", recreate, end), stalled.old
         )
     ]
     if down == replicas or _each_old_pod_frees_room(stalled):
         remedies.insert(
             0,
-            _with_loss_of_stopped_pods(
+            _with_cost_of_stopping_pods(
                 stalled, _rolling_update_remedy(stalled, "maxUnavailable", down, end), stalled.old[:step]
             ),
         )
     return remedies
 
 
-def _with_loss_of_stopped_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+def _with_cost_of_stopping_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     return replace(remedy, loses=(loss_if_stopped(stalled.case, remedy.subjects[0], pods),))
 
 
 def _each_old_pod_frees_room(stalled: _StalledRollout) -> bool:
-    """Return True if any old Pod leaves room for a new one: the controller chooses which goes."""
+    """Return True if a new Pod fits no matter which one of the old Pods the controller deletes."""
     room = FreeRoom(stalled.case.state)
     for pod in stalled.old if stalled.new else ():
         room.subtract_pods([pod], -1)

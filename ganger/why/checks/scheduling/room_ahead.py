@@ -22,7 +22,7 @@ from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.awaited.blocking_jobs import with_stalled_node_users
 from ganger.why.checks.awaited.ending_jobs import can_bind_pods_one_by_one
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import never_fits, pods_make_room_for_successors
+from ganger.why.checks.common.free_room import can_run_pods_in_turn, never_fits
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses, with_cause_objects_and_resource
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision
@@ -39,7 +39,7 @@ class WouldFitLaterCheck(Check):
     codes = (Code.SCHEDULING_ROOM, Code.SCHEDULING_ROOM_BY_PREEMPTION)
 
     def applies(self, case: Case) -> bool:
-        """Return False in a list of all jobs if an earlier stage has the cause: this needs a State copy."""
+        """Return False when listing all jobs if an earlier stage blocks this one: the check is costly."""
         if case.shared is None:
             return True
         unit = case.unit
@@ -48,13 +48,13 @@ class WouldFitLaterCheck(Check):
         )
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for found in self._findings_from_read_pods(case):
+        for found in self._compute_fit_findings(case):
             if found.status is Effect.CLEARED and lacks_other_namespaces(case.state, for_certain=True):
                 yield _cannot_tell_finding(unmodelled_factors_clause([UNREAD_PODS]), (UNREAD_PODS,))
             else:
                 yield found
 
-    def _findings_from_read_pods(self, case: Case) -> Iterator[Finding]:
+    def _compute_fit_findings(self, case: Case) -> Iterator[Finding]:
         unit, job = case.unit, case.job
         standing = SchedulingState.DONE if unit is None else unit.scheduling_state
         if unit is not None and unit.reported.gating_system is not None and unit.group is not None:
@@ -81,7 +81,7 @@ class WouldFitLaterCheck(Check):
 
 
 def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
-    """Yield findings on the room for all Pods that the job wants. `status` is used if there is none."""
+    """Yield whether all the job's Pods, even uncreated ones, would fit. If not, the finding has `status`."""
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
     plan = plan_job_with_all_pods(case)
@@ -134,9 +134,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
             status, summary, *refusal_cause_clauses(analysis), *_flavor_restriction_clauses(case)
         )
         is_no_gang = plan.gang or (queued_workload(case) is not None and can_bind_pods_one_by_one(case))
-        group = (
-            None if is_no_gang and pods_make_room_for_successors(case) else before.group_of(plan.entity.name)
-        )
+        group = None if is_no_gang and can_run_pods_in_turn(case) else before.group_of(plan.entity.name)
         finding = with_cause_objects_and_resource(
             _with_never_fits_flag(finding, never_fits(before, plan.pods, group)), analysis
         )
@@ -164,7 +162,10 @@ def _flavor_restriction_clauses(case: Case) -> Iterator[Phrase]:
 
 
 def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter") -> Iterator[Finding]:
-    """Yield whether a gang that `system` gates would fit. If not, that is the cause if `system` agrees."""
+    """Yield a finding on whether a gang would fit on the nodes if its queue admitted it.
+
+    A lack of room counts as the blocking cause only if the queue also reports a lack of capacity.
+    """
     cluster, state, group, quorum = unit.cluster, unit.state, unit.group, unit.logged_analysis.quorum
     assert group is not None
     if quorum is None or (quorum.created and describe_min_count_shortfall(state, group)):

@@ -49,7 +49,7 @@ class AbsentSchedulerCheck(Check):
                     if not (signs := list(_installation_evidence(case, name))):
                         yield found
                     elif not unplaced.is_ahead:
-                        yield _silent_scheduler_finding(case, name, found, signs)
+                        yield _unresponsive_scheduler_finding(case, name, found, signs)
 
     def _no_scheduler_finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
         pods = [pod for pod in unplaced.pods if pod.spec.scheduler == name]
@@ -114,8 +114,10 @@ def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
             yield (f"{by.system} seems to have created the PodGroup of this job",)
 
 
-def _silent_scheduler_finding(case: Case, name: str, finding: Finding, signs: Sequence[Phrase]) -> Finding:
-    """Reword `finding` for a scheduler that is installed, as `signs` show, but has not answered."""
+def _unresponsive_scheduler_finding(
+    case: Case, name: str, finding: Finding, signs: Sequence[Phrase]
+) -> Finding:
+    """Reword `finding` for a scheduler that seems to be installed, but has not handled the job's Pods."""
     pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
     check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind="startScheduler")
     return replace(
@@ -127,7 +129,10 @@ def _silent_scheduler_finding(case: Case, name: str, finding: Finding, signs: Se
 
 
 def _find_scheduler_pod(case: Case, name: str) -> Pod | None:
-    """A Pod that is named after the scheduler. Those of kube-scheduler serve the name default-scheduler."""
+    """Return a Pod named like the scheduler, preferably a healthy one; None if there is none.
+
+    The name kube-scheduler matches no Pod, since its Pods serve the schedulerName default-scheduler.
+    """
     own = f"-{name.removesuffix('-scheduler')}-scheduler-"
     pods = (pod for pod in _pods_named_like_schedulers(case.state) if own in f"-{pod.name}-")
     pods = (pod for pod in pods if name not in (pod.spec.scheduler, "kube-scheduler"))

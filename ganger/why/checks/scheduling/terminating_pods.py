@@ -68,7 +68,7 @@ def _terminating_pods(state: State) -> list[Pod]:
 
 
 def _blocking_stuck_pods(case: Case, stuck: list[Pod]) -> list[Pod]:
-    """Return those of `stuck` that must end for the job to fit; none if even all are not enough."""
+    """Return the stuck Pods that must end for the job to fit; empty if ending all is not enough."""
     if not stuck or not (pods := unbound_pods(case)):
         return []
     needed = needed_pod_count(case.job)

@@ -58,7 +58,7 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
 def change_pod_spec_remedy(
     case: Case, kind: str, change: str, pods: Sequence[Pod], rewrite: Rewrite
 ) -> Remedy:
-    """The remedy to `rewrite` the spec of `pods`: in the templates of their job, or else in new Pods."""
+    """Return a remedy that changes the Pod spec: in the job's templates, or by recreating the Pods."""
     top = case.job.parts[0] if case.job.parts else None
     edits: tuple[Edit, ...] = ()
     if top is None or top.ref != case.ref:
@@ -75,7 +75,7 @@ def change_pod_spec_remedy(
 
 
 def pods_summary_phrase(case: Case, number: int, one: str, many: str) -> Phrase:
-    """Return a phrase such as `2 of its 6 Pods do not fit`, with the verb `one` or `many` by number."""
+    """Return a phrase such as `2 of its 6 Pods do not fit`, given the singular and the plural verb."""
     if case.ref.kind == POD.name:
         return (f"it {one}",)
     total = max(
@@ -83,14 +83,14 @@ def pods_summary_phrase(case: Case, number: int, one: str, many: str) -> Phrase:
     )
     return (
         (
-            f"{describe_pending_by_role(case.job, number) or its_pods_clause(number, total)} "
+            f"{describe_pending_if_same_role(case.job, number) or its_pods_clause(number, total)} "
             f"{by_count(number, one, many)}"
         ),
     )
 
 
-def describe_pending_by_role(job: JobView, number: int) -> str:
-    """Name `number` pending Pods by their role, as in `its head Pod`; empty unless one of several has all."""
+def describe_pending_if_same_role(job: JobView, number: int) -> str:
+    """Return text like `its head Pod` if all pending Pods have one of the job's several roles; else empty."""
     roles = job.parts[0].facts.roles if job.parts and job.parts[0].facts else ()
     found = (
         {role_index(roles, pod) for pod in job.pending}
@@ -103,14 +103,14 @@ def describe_pending_by_role(job: JobView, number: int) -> str:
 
 
 def refusal_cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
-    """Return the clauses on what decided a refusal; without a cause, the message of the plugin."""
+    """Return clauses on the root cause of a scheduling refusal; if unknown, the plugin's message."""
     if analysis.cause is None:
         return ((analysis.summary or analysis.note,),)
     return analysis.cause.clauses
 
 
 def with_cause_objects_and_resource(finding: Finding, analysis: Analysis) -> Finding:
-    """Add to `finding` the cause's objects and resource, and the remedy to create absent objects."""
+    """Copy the root cause's objects and resource into `finding`, with a remedy to create missing objects."""
     if (cause := analysis.cause) is None:
         return finding
     is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1

@@ -9,8 +9,8 @@ from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 
-class MissingConfigMapOrSecret(StartupCheck):
-    """A ConfigMap, a Secret or one of their keys is missing. ganger knows that from the kubelet alone."""
+class MissingConfigMapOrSecretCheck(StartupCheck):
+    """Finds a missing ConfigMap, Secret or key of one, using only the kubelet's messages."""
 
     codes = ("startup.configMissing", "startup.configInvalid")
 
@@ -47,7 +47,7 @@ class MissingConfigMapOrSecret(StartupCheck):
         )
 
 
-class VolumeNotMounted(StartupCheck):
+class VolumeNotMountedCheck(StartupCheck):
     codes = ("startup.mountFailed", "startup.attachFailed")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:

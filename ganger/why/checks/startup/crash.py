@@ -14,7 +14,7 @@ from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describ
 _RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 
 
-class CrashAtStart(StartupCheck):
+class CrashAtStartCheck(StartupCheck):
     codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
@@ -36,7 +36,7 @@ class CrashAtStart(StartupCheck):
                 "ran out of memory (OOMKilled)",
                 untested_remedy("fixTemplate", f"raise the memory limit of {name}"),
             )
-        elif hook := kubelet.failed_post_start_event(case.kube_events_about(stuck.pod.uid)):
+        elif hook := kubelet.find_post_start_failure(case.kube_events_about(stuck.pod.uid)):
             why, quote = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy("fixTemplate", "correct the postStart hook")
         elif probe := kubelet.find_fatal_probe_event(case.kube_events_about(stuck.pod.uid), ended):

@@ -21,7 +21,7 @@ from ganger.why.checks.started import enough_pods_run, is_pod_running
 _LEADER_ROLES: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
 
 
-class EndedLeader(Check):
+class EndedLeaderCheck(Check):
     codes = (Code.STARTUP_LEADER_ENDED, "startup.podsLeftOver")
     tells_equal_jobs_apart = True
 

@@ -38,7 +38,7 @@ _PULL_ERRORS: Final = {
 _OTHER_PULL_ERROR: Final = ("", "check the name and the tag of the image, and the imagePullSecrets")
 
 
-class RuntimeFails(StartupCheck):
+class RuntimeFailureCheck(StartupCheck):
     """The container runtime cannot make the sandbox of a Pod, or start one of its containers."""
 
     codes = ("startup.sandboxFailed", "startup.runtimeFailed")
@@ -70,7 +70,7 @@ class RuntimeFails(StartupCheck):
         elif kubelet.lacks_sandbox_image(event.message):
             why = "the container runtime cannot pull its sandbox image (pause)"
             remedy = "let the node reach that image, or change it in the configuration of the runtime"
-        elif kubelet.is_about_network(event):
+        elif kubelet.is_network_event(event):
             why, remedy = (
                 "the network of the Pod cannot be set up",
                 "check the CNI plugin and its free addresses",
@@ -84,7 +84,7 @@ class RuntimeFails(StartupCheck):
         return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, event, names_nodes=True)
 
 
-class ImageNotPulled(StartupCheck):
+class ImageNotPulledCheck(StartupCheck):
     codes = ("startup.imagePull", "startup.invalidImageName", "startup.imageNeverPulled")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
@@ -104,7 +104,10 @@ class ImageNotPulled(StartupCheck):
             )
         else:
             code, why = self.codes[0], "cannot be pulled"
-            quote = kubelet.failed_pull_event(case.kube_events_about(stuck.pod.uid), container.image) or quote
+            quote = (
+                kubelet.find_failed_pull_event(case.kube_events_about(stuck.pod.uid), container.image)
+                or quote
+            )
             cause = kubelet.classify_pull_error(quote.message.replace(container.image, "")) if quote else None
             detail, remedy = _PULL_ERRORS[cause] if cause else _OTHER_PULL_ERROR
         clauses = (f"image {container.image} of {describe_container(container)} {why}", detail)

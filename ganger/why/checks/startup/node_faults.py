@@ -28,8 +28,8 @@ _REJECTIONS: Final = {
 }
 
 
-class RejectedByKubelet(StartupCheck):
-    """The kubelet did not admit a Pod that the scheduler gave to its node, or has evicted it."""
+class RejectedByKubeletCheck(StartupCheck):
+    """Reports Pods that the kubelet of their node has refused to admit, or has evicted."""
 
     codes = ("startup.rejected", "startup.evicted")
 
@@ -38,7 +38,7 @@ class RejectedByKubelet(StartupCheck):
             return self._eviction_fault(stuck) if stuck.status.get("reason") == "Evicted" else None
         reason = stuck.status.get("reason") or "no reason"
         meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
-        if resource := kubelet.resource_in_out_of_reason(reason):
+        if resource := kubelet.parse_exhausted_resource(reason):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
@@ -83,7 +83,7 @@ def _template_sets_node_name(case: Case, node: str) -> bool:
     return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
 
 
-class LostNode(StartupCheck):
+class LostNodeCheck(StartupCheck):
     """A Pod is bound to a node on which no kubelet starts it, or whose kubelet no longer reports on it."""
 
     codes = ("startup.nodeNotReady", "startup.nodeGone")

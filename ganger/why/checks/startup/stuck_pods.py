@@ -23,7 +23,7 @@ from ganger.why.checks.started import enough_pods_run, is_pod_running
 class StuckPod(NamedTuple):
     """A bound Pod that does not run. Its trimmed `status` is empty while containers are pulled or created.
 
-    `is_replaced`: the Pod that replaces it is on a node. `is_retried`: it is also the first failure there.
+    `is_replaced`: it failed, and its replacement is bound. `is_retried`: no replacement has failed yet.
     """
 
     pod: Pod
@@ -47,7 +47,7 @@ class StuckPod(NamedTuple):
         )
 
     def mount_or_sandbox_warning(self, case: Case) -> Quoted | None:
-        """The warning about its volumes or its sandbox, if no container has come further than that."""
+        """Return the Pod's mount or sandbox warning Event; None once a container is past that step."""
         is_further = any(each.is_running or each.waits or each.failure for each in self.container_reports)
         return (
             None
@@ -57,7 +57,7 @@ class StuckPod(NamedTuple):
 
 
 class StartupCheck(Check):
-    """A check of each Pod that has a node and does not run."""
+    """The base class of checks that look for a fault in each bound Pod that does not run."""
 
     def run(self, case: Case) -> Iterable[Finding]:
         faults = (
@@ -77,7 +77,7 @@ def describe_container(container: ContainerReport) -> str:
 
 
 def _stuck_pods(case: Case) -> list[StuckPod]:
-    """Return the bound Pods that do not run; none if enough Pods run.
+    """Return the job's bound Pods that do not run; empty if enough of its Pods run.
 
     A failed Pod counts until another one runs in its place.
     """

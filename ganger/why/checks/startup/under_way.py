@@ -9,10 +9,10 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import enough_pods_are_bound, is_sidecar_of
-from ganger.why.checks.startup.config_and_volumes import MissingConfigMapOrSecret, VolumeNotMounted
-from ganger.why.checks.startup.crash import CrashAtStart
-from ganger.why.checks.startup.image_and_runtime import ImageNotPulled, RuntimeFails
-from ganger.why.checks.startup.node_faults import LostNode
+from ganger.why.checks.startup.config_and_volumes import MissingConfigMapOrSecretCheck, VolumeNotMountedCheck
+from ganger.why.checks.startup.crash import CrashAtStartCheck
+from ganger.why.checks.startup.image_and_runtime import ImageNotPulledCheck, RuntimeFailureCheck
+from ganger.why.checks.startup.node_faults import LostNodeCheck
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _AWAITED: Final = {
@@ -24,8 +24,8 @@ _AWAITED: Final = {
 }
 
 
-class InitContainerRuns(StartupCheck):
-    """An init container runs, and the containers of its Pod wait for its end. A sidecar is not that."""
+class InitContainerRunningCheck(StartupCheck):
+    """Reports Pods that wait for a running init container to end. Sidecars do not count."""
 
     codes = ("startup.initRunning",)
 
@@ -47,17 +47,17 @@ class InitContainerRuns(StartupCheck):
 
 
 _FAULT_CHECKS: Final = (
-    LostNode(),
-    ImageNotPulled(),
-    MissingConfigMapOrSecret(),
-    VolumeNotMounted(),
-    RuntimeFails(),
-    CrashAtStart(),
-    InitContainerRuns(),
+    LostNodeCheck(),
+    ImageNotPulledCheck(),
+    MissingConfigMapOrSecretCheck(),
+    VolumeNotMountedCheck(),
+    RuntimeFailureCheck(),
+    CrashAtStartCheck(),
+    InitContainerRunningCheck(),
 )
 
 
-class StartupInProgress(StartupCheck):
+class StartupInProgressCheck(StartupCheck):
     """A Pod is bound, nothing is known to be wrong with it, and it does not run yet.
 
     It takes every Pod that no other check explains, so an unknown fault is never an all-clear.
@@ -66,7 +66,7 @@ class StartupInProgress(StartupCheck):
     codes = (*_AWAITED, "startup.noStatus")
 
     def applies(self, case: Case) -> bool:
-        """Return True once enough Pods are bound, but never on a fork, where no kubelet runs."""
+        """Return True once enough Pods are bound; False on a simulated copy, which has no kubelet."""
         return case.forked_at is None and enough_pods_are_bound(case)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
@@ -76,14 +76,14 @@ class StartupInProgress(StartupCheck):
         starting = (each for each in stuck.container_reports if each.is_init and each.is_running)
         if sidecar := next((each for each in starting if not each.has_passed_probe), None):
             why = f"sidecar {sidecar.name} has not passed its startup probe"
-            said = kubelet.failed_startup_probe(events)
+            said = kubelet.find_startup_probe_failure(events)
             return _still_starting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
-        if pull := kubelet.ongoing_pull_event(events):
+        if pull := kubelet.find_ongoing_pull_event(events):
             return _still_starting_fault(
                 "startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull
             )
         hooked = next((each for each in stuck.container_reports if each.has_hook), None)
-        if hooked and (start := kubelet.last_start_event(events)):
+        if hooked and (start := kubelet.find_last_started_event(events)):
             why = f"the postStart hook of {describe_container(hooked)} has not ended"
             return _still_starting_fault("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:

@@ -12,12 +12,16 @@ from ganger.domain.nodes.plugins.taint_toleration import describe_untolerated_ta
 from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.why.explaining.misfits.nearly_suitable import NearNode, near_node_clauses, suitability_for_pod
+from ganger.why.explaining.misfits.nearly_suitable import (
+    NearNode,
+    describe_nearly_suitable,
+    suitability_for_pod,
+)
 from ganger.why.explaining.topology_domains import domain_noun
 
 
 class DomainWithClosedNodes(NamedTuple):
-    """A domain that lacks room for `missing` Pods. `nodes` are tainted or cordoned, most room first."""
+    """A topology domain that lacks room for `missing` Pods, with its tainted or cordoned nodes."""
 
     name: str
     missing: int
@@ -28,7 +32,7 @@ class DomainWithClosedNodes(NamedTuple):
         return sum(each.now for each in self.nodes) >= self.missing
 
     def fewest_nodes_to_open(self, can_open: Callable[[NodeFacts], bool]) -> list[NodeFacts]:
-        """The fewest nodes that can be opened and have the missing room; empty if all have too little."""
+        """Return the fewest nodes to untaint or uncordon for the missing Pods; empty if too few exist."""
         nodes, room = [], 0
         for each in self.nodes:
             if room < self.missing and can_open(each.node):
@@ -38,7 +42,7 @@ class DomainWithClosedNodes(NamedTuple):
 
 
 def closed_domains_for_group(state: State, group: Group, pod: Pod, now: int) -> list[DomainWithClosedNodes]:
-    """Return the domains where the Pods of `group` like `pod` fit only with tainted or cordoned nodes."""
+    """Return the topology domains in which the gang would fit only with tainted or cordoned nodes."""
     if group.topology_key is None or (nodes := suitability_for_pod(state, pod, now)) is None:
         return []
     leaves = [state.members_of(leaf) for leaf in state.leaf_group_keys(group.kind, group.key)]
@@ -69,18 +73,18 @@ def domains_needing_closed_nodes(nodes: Iterable[NodeRoom], needed: int) -> list
     return sorted(domains, key=lambda each: (not each.fits_if_opened, each.missing, each.name))
 
 
-def closed_node_clauses(
+def describe_closed_nodes(
     domain: DomainWithClosedNodes, key: str | None, tolerations: Sequence[Toleration]
 ) -> list[Phrase]:
     """Return clauses like `in rack r1, n3 has the taint …`. Without `key`, all nodes are one domain."""
-    first, *more = near_node_clauses(
+    first, *more = describe_nearly_suitable(
         (_closed_node_obstacle(each.node, tolerations) for each in domain.nodes), most=2
     )
     return [(f"in {domain_noun(key)} {domain.name}, ", *first) if key else first, *more]
 
 
 def _closed_node_obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
-    """Return why `node` is closed; a taint before a cordon. Kueue skips unready nodes despite tolerations."""
+    """Return why a node takes no Pods: an untolerated taint, a cordon, or (for Kueue) being unready."""
     if trait := describe_untolerated_taints(node, tolerations):
         return NearNode(node.name, CauseKind.TAINTS, trait)
     if node.unschedulable:

@@ -45,7 +45,7 @@ _MAX_CLAUSES = 3
 
 
 def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimObstacle]:
-    """Return the device obstacles of the first Pod of `shape` that still waits; empty if it has none."""
+    """Return the reasons why a refused Pod cannot get its DRA devices; empty if there are none."""
     pods = (state.pods[key] for key in shape.pods if key in state.pods)
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
     if pod is None or (entity := state.entity_of(pod)) is None:
@@ -65,7 +65,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
 
 
 class _DeviceRefusal:
-    """Explains why a Pod gets its devices on no node, as they are when the Pod is tried."""
+    """Explains why no node can allocate a Pod's DRA devices, at the moment when the Pod was tried."""
 
     def __init__(self, state: State, turn: TriedPod, cycle: DeviceCycle) -> None:
         self._state, self._turn, self._cycle = state, turn, cycle
@@ -78,11 +78,11 @@ class _DeviceRefusal:
             yield from self._explain_allocator_error()
         elif self._evaluation.prefilter is None and (refused := self._refused_nodes()):
             yield from self._explain_allocated_claims(refused)
-            yield from self._explain_closest_node(refused)
+            yield from self._explain_best_failing_node(refused)
             yield from islice(self._explain_nodes_with_devices(), _MAX_REASONS)
 
     def _refused_nodes(self) -> list[NodeFacts]:
-        """The nodes which the plugin has refused. If it saw none: all nodes, if it would refuse them all."""
+        """Return the nodes that DynamicResources refused; if none reached it, all if it would refuse all."""
         for verdict in self._evaluation.verdicts:
             if verdict.filter == DynamicResources.name and verdict.refused_nodes.any():
                 return list(compress(self._nodes, verdict.refused_nodes))
@@ -131,7 +131,7 @@ class _DeviceRefusal:
             how = "is already allocated" if is_stored else "is shared with a member which was placed first"
             yield _obstacle_naming_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
 
-    def _explain_closest_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
+    def _explain_best_failing_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         if (closest := self._node_lacking_least(refused)) is None:
             return
         node, cause = closest
@@ -147,7 +147,7 @@ class _DeviceRefusal:
                 )
 
     def _node_lacking_least(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
-        """The node which lacks least. Of equals, one on which other Pods use devices."""
+        """Return the node closest to serving the claims, and why it fails; ties prefer busy devices."""
         causes, with_devices = [], 0
         for node, cause in self._causes_by_node(refused):
             causes.append((node, cause))
@@ -172,7 +172,7 @@ class _DeviceRefusal:
         )
 
     def _explain_nodes_with_devices(self) -> Iterator[ClaimObstacle]:
-        """The nodes which have the devices, with what is in the way there. Later filters come first."""
+        """Yield why other filters reject the nodes that do have the devices, later filters first."""
         demand = self._cycle.pre_filter(self._pod)
         assert demand is not None, "the plugin has refused nodes"
         alike: dict[str, list[str]] = {}
@@ -303,7 +303,7 @@ def _describe_device_obstacle(device: PublishedDevice, why: kinds.DeviceObstacle
 
 
 def _describe_selector_result(device: PublishedDevice, why: kinds.NotSelected) -> str:
-    """The part of the selector which decides, and the values of `device` that it reads."""
+    """Describe which part of a CEL selector rejects the device, and the attribute values that it read."""
     owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
     try:
         mismatch = compile_selector(why.expression).explain_mismatch(device_view_for_selectors(device))
@@ -369,7 +369,7 @@ def _unusable_claim_obstacles(state: State, pod: Pod) -> Iterator[ClaimObstacle]
 
 
 def _obstacle_naming_claim(state: State, key: str, text: str) -> ClaimObstacle:
-    """A sentence that begins with a claim. The one for extended resources exists only after a decision."""
+    """Return an obstacle whose text is the ResourceClaim's name, or a stand-in, followed by `text`."""
     if key not in state.devices.claims:
         return ClaimObstacle(f"the claim for its extended resources {text}")
     return ClaimObstacle(f"ResourceClaim {key.partition('/')[2]} {text}", (f"ResourceClaim/{key}",))

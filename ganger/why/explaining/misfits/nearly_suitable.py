@@ -48,10 +48,10 @@ _PLURALS = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
 class NearNode(NamedTuple):
-    """A node with the one thing that is in the way there.
+    """A node that would suit the Pod but for one obstacle, which `trait` describes.
 
-    If that is a `resource`, `pods` are the Pods that use it, the largest first. There are none if the whole
-    node has too little. `use` says so, after the `trait`.
+    If a `resource` is lacking, `pods` are its users, the largest first, and `use` is the text that names
+    them. Both are empty if the node is too small even when empty.
     """
 
     node: str
@@ -72,8 +72,7 @@ class NearNode(NamedTuple):
 
 
 class FreeAmounts(NamedTuple):
-    """Free amounts of a resource in base units: on the best node that a Pod may use, on all of these, and on
-    all nodes that it may not use."""
+    """Free base units of a resource: on the Pod's best usable node, all usable nodes, and the others."""
 
     on_best_node: int
     in_cluster: int
@@ -81,7 +80,7 @@ class FreeAmounts(NamedTuple):
 
 
 class NodeSuitability:
-    """The suitability of each of N nodes for `pod`, which waits in `state`. Arrays have shape (N,).
+    """Evaluates every node for one waiting Pod. Its arrays have one element per node.
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
@@ -104,7 +103,7 @@ class NodeSuitability:
 
     @cached_property
     def refused_nodes_by_filter(self) -> defaultdict[str, Mask]:
-        """The nodes that each filter rules out, regardless of the others. A cordon is not a taint as well."""
+        """A mask of the nodes that each filter rejects on its own. The cordon taint counts as a cordon."""
         usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
         for verdict in all_filter_verdicts(usage, shape):
             found[verdict.filter] |= verdict.refused_nodes
@@ -114,10 +113,10 @@ class NodeSuitability:
         return found
 
     def extra_pods_without_filter(self, reason: NodeReason) -> int:
-        """Count the further Pods that would fit if only the filter of `reason` were out of the way.
+        """Count how many more Pods would fit if the filter behind `reason` were disabled.
 
-        For resources, that is on empty nodes. A selector is not in the way if it selects a node that is large
-        enough. Nodes that `reason` counts beyond those in the State were closed by members of the group.
+        For the resource filter, the nodes count as empty. Node affinity gives 0 if it already selects a node
+        that is large enough. Each node that only the gang's own members blocked adds one Pod.
         """
         own, usage = self.refused_nodes_by_filter[reason.filter], self._usage
         alone = sum(mask.astype(np.int64) for mask in self.refused_nodes_by_filter.values()) == own
@@ -133,7 +132,7 @@ class NodeSuitability:
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
 
     def _count_fitting_per_node(self, amounts: Callable[[int], AmountArray]) -> AmountArray:
-        """Count the Pods that each node has resources for, if it has the `amounts` of a column."""
+        """Count the Pods that fit on each node; `amounts` returns a resource's available amounts."""
         limits, columns = np.full(len(self._usage), _UNLIMITED), self._usage.columns.column
         resources = (
             (amounts(columns[name]), asked) if name in columns else (limits * 0, 1)
@@ -144,7 +143,7 @@ class NodeSuitability:
 
     @cached_property
     def _unusable_nodes(self) -> Mask:
-        """The nodes that the Pod may not use, by their own facts or by a pod affinity."""
+        """A mask of the nodes ruled out by their labels, taints or cordon, or by inter-Pod affinity."""
         return ~self.allowed | self.refused_nodes_by_filter[InterPodAffinity.name]
 
     def free_per_node(self, resource: str) -> AmountArray:
@@ -163,7 +162,7 @@ class NodeSuitability:
         return self._usage.count_fitting_pods(self._shape, slice(None), limit=_UNLIMITED)
 
     def lacks_pod_slots(self, count: int) -> bool:
-        """Whether fewer than `count` such Pods fit, and more would fit with more Pod slots."""
+        """Return True if the nodes' maxPods limit is a reason why fewer than `count` Pods fit."""
         usage, slots = self._usage, self._usage.columns.column[PODS]
         unlimited = self._count_fitting_per_node(
             lambda column: usage.free(column) + (_UNLIMITED if column == slots else 0)
@@ -173,7 +172,7 @@ class NodeSuitability:
         )
 
     def largest_allocatable(self, resource: str) -> int:
-        """The most of `resource` that a node has which the Pod may use, free or not."""
+        """Return the largest allocatable amount of `resource` among the nodes that the Pod may use."""
         column = self._usage.columns.column.get(resource)
         return 0 if column is None else int(self._usage.allocatable[column][self.allowed].max(initial=0))
 
@@ -193,8 +192,10 @@ class NodeSuitability:
 
     @cached_property
     def scarcest_resource(self) -> str | None:
-        """The requested resource of which most nodes have too little: of those that are nearly suitable, else
-        of all that the Pod may use. Of equals a GPU or the like. None if the Pod requests nothing."""
+        """The requested resource that most nodes lack; None if the Pod requests nothing.
+
+        Nearly suitable nodes are counted first, then all usable nodes. GPUs win a tie.
+        """
         lacking = [each.resource for each in self.nearly_suitable_nodes]
 
         def scarcity_key(name: str) -> tuple[int, int, tuple[int, str]]:
@@ -205,8 +206,8 @@ class NodeSuitability:
 
     @cached_property
     def nearly_suitable_nodes(self) -> tuple[NearNode, ...]:
-        """The nearly suitable nodes, those first on which the smallest change is enough."""
-        found = [*self._refused_by_one_filter(), *self._short_of_one_resource()]
+        """The nodes with just one obstacle for the Pod, the easiest to fix first."""
+        found = [*self._nodes_refused_by_one_filter(), *self._nodes_short_of_one_resource()]
         return tuple(
             sorted(
                 (each for each in found if each.node not in self._held),
@@ -215,7 +216,7 @@ class NodeSuitability:
         )
 
     def room_around_closed_nodes(self, key: str) -> Iterator[NodeRoom]:
-        """The nodes of each domain of `key` in which only a taint or a cordon excludes some node."""
+        """Yield the room on each suitable node of the topology domains with tainted or cordoned nodes."""
         usage = self._usage
         if_empty, domains = (
             self._count_fitting_per_node(usage.allocatable.__getitem__),
@@ -233,7 +234,7 @@ class NodeSuitability:
             yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
 
     def blocking_nominated_pods(self) -> list[Pod]:
-        """The nominated Pods on those nodes which would have more room for the Pod without them."""
+        """Return the other Pods whose nomination to a node takes room that this Pod could use."""
         state, entity = self._state, self._state.entity_of(self._pod)
         if entity is None or not state.nominated:
             return []
@@ -250,7 +251,7 @@ class NodeSuitability:
         )
         return sorted(found, key=lambda pod: pod.key)
 
-    def _refused_by_one_filter(self) -> Iterator[NearNode]:
+    def _nodes_refused_by_one_filter(self) -> Iterator[NearNode]:
         filters = [each for each in NODE_FILTERS if self._usage.profile.has_filter(each.name)]
         for row in np.flatnonzero(~self.allowed & (self.fitting_pods_per_node > 0))[:_MAX_NODES].tolist():
             node = self._usage.columns.facts[row]
@@ -263,7 +264,7 @@ class NodeSuitability:
                 ((cause, trait),) = said
                 yield NearNode(node.name, CauseKind(cause), trait)
 
-    def _short_of_one_resource(self) -> Iterator[NearNode]:
+    def _nodes_short_of_one_resource(self) -> Iterator[NearNode]:
         """The nodes that have at least half of what the Pod requests of one resource, and enough of all
         others."""
         free = {name: self.free_per_node(name) for name in self._asked}
@@ -271,11 +272,11 @@ class NodeSuitability:
         for name, asked in self._asked.items():
             close = (free[name] < asked) & (free[name] * 2 >= asked)
             for row in np.flatnonzero(self.allowed & (lacking == 1) & close)[:_MAX_NODES].tolist():
-                yield self._near_node_short_of(
+                yield self._explain_node_shortage(
                     self._usage.columns.facts[row], name, int(free[name][row]), asked
                 )
 
-    def _near_node_short_of(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
+    def _explain_node_shortage(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
         whole = int(node.allocatable.get(resource, 0))
         pods = self._pods_using_resource(node.name, resource)
         if whole < asked or not pods:
@@ -327,7 +328,7 @@ def suitability_for_pod(state: State, pod: Pod | None, now: int) -> NodeSuitabil
         return None
 
 
-def near_node_clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase]:
+def describe_nearly_suitable(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase]:
     """Describe the first `most` obstacles on nearly suitable nodes: `n[1-3] are cordoned`."""
     alike: dict[tuple[NodeTrait, Phrase], list[str]] = {}
     for each in near:

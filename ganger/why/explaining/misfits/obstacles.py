@@ -16,8 +16,7 @@ from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 
 def describe_obstacles(state: State, shape: ShapeFinding, now: int) -> tuple[Phrase, ...]:
-    """A sentence for each rule that ruled out nodes for Pods of one shape, with the current rules and
-    nodes."""
+    """Return a sentence for each filter, volume or device that now rules out nodes for the refused Pods."""
     filters = dict.fromkeys(reason.filter for reason in shape.nodes)
     of_filters = (sentence for name in filters for sentence in explain_filter_refusal(state, shape, name))
     of_claims = (*volume_obstacles(state, shape, now), *device_obstacles(state, shape, now))
@@ -25,7 +24,7 @@ def describe_obstacles(state: State, shape: ShapeFinding, now: int) -> tuple[Phr
 
 
 def explain_filter_refusal(state: State, finding: ShapeFinding, name: str) -> tuple[Phrase, ...]:
-    """The sentences of the filter `name`; none if its reasons are complete, as those for resources."""
+    """Return sentences on why the named filter plugin rejects nodes; empty if it has no details to add."""
     plugin = filter_named(name)
     pod = next((state.pods[key] for key in finding.pods if key in state.pods), None)
     if plugin is None or pod is None:

@@ -56,7 +56,7 @@ _PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}
 
 
 class PodWithVolumes(NamedTuple):
-    """A Pod which waits in `state`. There, no member of its refused group has a node or a chosen volume."""
+    """A waiting Pod and the volumes that it needs, in a state in which its refused gang is not placed."""
 
     state: State
     pod: Pod
@@ -106,13 +106,13 @@ def volume_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     waiting = PodWithVolumes(state, pod, needs, now)
     if not shape.nodes:
         return list(_explain_unusable_claims(waiting))
-    said = [each for reason in shape.nodes for each in _obstacles_on_example_node(waiting, reason)]
+    said = [each for reason in shape.nodes for each in _explain_volume_filter_reason(waiting, reason)]
     if any(reason.reason in (OUT_OF_REACH, OTHER_ZONE, NO_VOLUME) for reason in shape.nodes):
         said += _explain_volume_topology(waiting)
     return list(dict.fromkeys(said))
 
 
-def _obstacles_on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[ClaimObstacle]:
+def _explain_volume_filter_reason(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[ClaimObstacle]:
     node = next((name for name in reason.examples if name in waiting.state.nodes), None)
     if node is None:
         return ()
@@ -190,7 +190,7 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
 
 
 class _NodeRestriction(NamedTuple):
-    """A claim allows only `nodes`. `text` says so, and ends with the place."""
+    """The nodes to which a PersistentVolumeClaim restricts a Pod, and a sentence that says so."""
 
     nodes: Mask
     text: str
@@ -273,7 +273,7 @@ def _describe_location(terms: Sequence[SelectorTerm]) -> str:
 
 
 def _obstacle_on_volume_nodes(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
-    """Return the end of the sentence: what excludes the Pod from `nodes`. Empty if they have room."""
+    """Return a clause on why the Pod does not fit on the nodes that reach its volumes; empty if it does."""
     if not nodes.any():
         return ClaimObstacle(", and the cluster has no such node")
     try:
@@ -313,7 +313,7 @@ def _shortage_on_volume_nodes(
 
 
 def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
-    """The claims for which the Pod is refused before any node is looked at."""
+    """Yield an obstacle for each of the Pod's claims that is missing, lost, terminating or unbound."""
     objects, pod = waiting.state.volumes, waiting.pod
     for use in waiting.needs.claims:
         key = use.claim_key_for_pod(pod.key)
@@ -339,7 +339,7 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
 
 
 def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
-    """Describe whether `claim` is bound, or why not. The text follows its name."""
+    """Describe a PersistentVolumeClaim's state: `is bound to volume v`, or `is not bound` and why."""
     if claim.is_bound:
         return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
     if state.volumes.has_delayed_binding(claim) and claim.selected_node is None:
@@ -371,9 +371,9 @@ def _describe_volume_state(volume: VolumeFacts | None, claim: VolumeClaimFacts) 
 
 
 def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
-    """Describe what is wrong with each volume of the class of `claim`, those without a claim first.
+    """Describe why no PersistentVolume of the claim's StorageClass matches it, unclaimed volumes first.
 
-    Those of other namespaces are only counted, since the name of a volume often reveals its claim.
+    Volumes claimed by other namespaces are only counted, since a volume's name often reveals its claim.
     """
     name = claim.request.storage_class
     start = f"StorageClass {name} creates no volumes" if name else "it has no StorageClass"
@@ -400,7 +400,7 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
     )
     result = find_volumes_on_node(objects, [to_delayed_claim(objects, claim) for claim in claims], node)
     if not isinstance(result, UnservedClaim):
-        yield from _explain_member_conflicts(waiting, claims)
+        yield from _explain_volumes_taken_by_gang(waiting, claims)
         return
     claim = claims[result.number]
     if result.lack is NoVolumeReason.CAPACITY:
@@ -423,7 +423,7 @@ def _describe_storage_shortage(objects: VolumeObjects, claim: VolumeClaimFacts, 
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
 
 
-def _explain_member_conflicts(
+def _explain_volumes_taken_by_gang(
     waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]
 ) -> Iterator[ClaimObstacle]:
     """Explain how earlier members take the volumes that the Pod alone would get."""

@@ -24,8 +24,8 @@ from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.nearly_suitable import (
     NearNode,
     NodeSuitability,
+    describe_nearly_suitable,
     first_waiting_pod,
-    near_node_clauses,
     suitability_for_shape,
 )
 from ganger.why.explaining.misfits.obstacles import explain_filter_refusal
@@ -41,10 +41,9 @@ _CAUSE_RANKS = {CauseKind.RESOURCES: 0, CauseKind.CORDONS: 1, CauseKind.TAINTS: 
 
 
 class WhyNoneFits(NamedTuple):
-    """Why Pods do not fit: `reasons` for most nodes, and what is in the way `on_nodes` that are nearly
-    suitable.
+    """Why Pods fit on no node: the main `reasons`, and in `on_nodes` remarks on nearly suitable nodes.
 
-    `objects` are the subjects of these nodes, and of the Pods that use what is missing there.
+    `objects` names these nodes, and the Pods that use the resource lacking there.
     """
 
     kind: CauseKind
@@ -61,7 +60,7 @@ class WhyNoneFits(NamedTuple):
 
 
 def explain_why_none_fits(state: State, shape: ShapeFinding, now: int, missing: int = 1) -> WhyNoneFits:
-    """Explain why the Pods of `shape` do not fit on the current nodes. `missing` more of them have to."""
+    """Explain why a set of equal Pods fits on no node. `missing` is how many more the gang needs."""
     devices, volumes = device_obstacles(state, shape, now), volume_obstacles(state, shape, now)[:_MAX_REASONS]
     by_devices = not shape.nodes or any(
         _cause_kind(each) is CauseKind.RESOURCE_CLAIMS for each in shape.nodes
@@ -115,13 +114,17 @@ def _explain_by_filters(state: State, shape: ShapeFinding, missing: int, now: in
         shown[1:1] = [each for each in others if lacking_resource_of(shape, each)][:1]
     reasons = dict.fromkeys(_describe_reason(state, shape, nodes, reason) for reason in shown[:_MAX_REASONS])
     found = WhyNoneFits(
-        kind, tuple(reasons), tuple(near_node_clauses(near)), resource, near_node_and_pod_subjects(near)
+        kind,
+        tuple(reasons),
+        tuple(describe_nearly_suitable(near)),
+        resource,
+        near_node_and_pod_subjects(near),
     )
     return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
 
 
 def _reasons_ignoring_avoided_nodes(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:
-    """Return the reasons of `shape`, without a `Too many pods` that only marks nodes the job skips."""
+    """Return the filter reasons, except a `Too many pods` that stands for nodes which the job avoids."""
     pod = first_waiting_pod(state, shape) if state.gpu.setbacks.refusals else None
     if pod is None or (entity := state.entity_of(pod)) is None:
         return shape.nodes
@@ -132,9 +135,9 @@ def _reasons_ignoring_avoided_nodes(state: State, shape: ShapeFinding, now: int)
 def _leading_reason_sort_key(
     shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason, missing: int
 ) -> tuple[object, ...]:
-    """Return the sort key that puts the leading reason first.
+    """Return a sort key that puts first the filter reason whose removal alone would let the Pods fit.
 
-    Without `nodes`, it is only known that a reason of a later filter is about nodes which the Pod may use.
+    Without `nodes`, reasons about resources or other Pods come before those about labels and taints.
     """
     if nodes is None:
         return _is_node_filter_reason(reason), _reason_sort_key(shape, reason)
@@ -152,7 +155,7 @@ def _is_node_filter_reason(reason: NodeReason) -> bool:
 
 
 def _with_nomination_reason(misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
-    """Add the reason that nominated `pods` have the room which looks free."""
+    """Add the reason that capacity which looks free is reserved for the nominated `pods`."""
     if not pods:
         return misfit
     where = first_few(compress_names(sorted({str(pod.nominated) for pod in pods})))
@@ -164,14 +167,14 @@ def _with_nomination_reason(misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNone
 
 
 def _should_mention_near_node(near: NearNode, leading: CauseKind) -> bool:
-    """Return False for a too small node, and for one with other labels unless resources are the cause."""
+    """Return True unless the node is too small, or has wrong labels while resources are not the cause."""
     if near.kind is CauseKind.AFFINITY:
         return leading is CauseKind.RESOURCES
     return bool(near.pods) or near.kind is not CauseKind.RESOURCES
 
 
 def near_node_and_pod_subjects(near: Sequence[NearNode]) -> tuple[str, ...]:
-    """The subjects of the first of these nodes, and of the Pods that use what is missing there."""
+    """Return `Kind/key` of the first nearly suitable nodes, and of the Pods that take the room there."""
     shown = near[:_MAX_OBJECTS]
     pods = dict.fromkeys(pod.subject for each in shown for pod in each.pods)
     return (*(f"Node/{each.node}" for each in shown), *pods)
@@ -221,7 +224,7 @@ def _describe_reason(
 
 
 def describe_main_reason(shape: ShapeFinding) -> str:
-    """The reason that most nodes give for a shape."""
+    """Describe the filter reason that rejects the most nodes, with the number of these nodes."""
     if not shape.nodes:
         return shape.message
     most = min(shape.nodes, key=lambda reason: _reason_sort_key(shape, reason))
@@ -235,7 +238,7 @@ def _describe_node_count(shape: ShapeFinding, reason: NodeReason) -> str:
 
 
 def _reason_sort_key(shape: ShapeFinding, reason: NodeReason) -> tuple[int, tuple[int, str], str]:
-    """The sort key for reasons: those of most nodes first, of equals GPUs and the like before cpu."""
+    """Sort filter reasons by the number of rejected nodes, most first; on a tie GPUs before cpu."""
     resource = lacking_resource_of(shape, reason)
     return (-reason.count, (3, "") if resource is None else gpus_first_key(resource), reason.reason)
 

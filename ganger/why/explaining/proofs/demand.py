@@ -19,9 +19,9 @@ from ganger.domain.state.state import State
 
 
 class PlacementNeed(NamedTuple):
-    """The least that must fit to start: `needed` of the `members`, or of a composite's `children`.
+    """The minimum to place for a start: `needed` of the Pods in `members`, or of the groups in `children`.
 
-    With `key`, all must be on nodes with the same value of that label; `running` are the members on nodes.
+    `key` is the topology label whose value their nodes must share. `running` are members already on nodes.
     """
 
     needed: int
@@ -36,7 +36,7 @@ class PlacementNeed(NamedTuple):
         return Counter(shape for _, shape in self.members)
 
     def without_claims(self) -> "PlacementNeed":
-        """Return the need without volumes and devices. If that is impossible, so is the real one."""
+        """Return a copy that ignores volumes and devices. If it cannot fit, neither can the original."""
         members = tuple((pod, shape.without_claims) for pod, shape in self.members)
         return self._replace(
             members=members, children=tuple(map(PlacementNeed.without_claims, self.children))
@@ -48,9 +48,9 @@ class PlacementNeed(NamedTuple):
             yield from child.self_and_descendants()
 
     def candidate_node_sets(self, usage: NodeUsage, within: Rows) -> list[Rows]:
-        """The sets of nodes to choose from, each with nodes of `within` only.
+        """Return the nodes of each possible topology domain, restricted to the nodes `within`.
 
-        Raises UndeterminedDomain if the running members allow none.
+        Raises UndeterminedDomain if the running members are not in one domain.
         """
         if self.key is None:
             return [within]
@@ -60,7 +60,7 @@ class PlacementNeed(NamedTuple):
 
 
 def placement_need_of(state: State, entity: Entity) -> PlacementNeed:
-    """Return what must fit for `entity`, whose tree has a root."""
+    """Return the Pods and groups that must fit for a waiting Pod or complete group tree to start."""
     if entity.is_pod:
         return PlacementNeed(1, tuple(pods_with_shapes(state, pods_to_try(state, entity))))
     root = group_to_try_for(state, entity)

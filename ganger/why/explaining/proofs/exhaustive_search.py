@@ -33,8 +33,7 @@ _MAX_PLANS = 64
 
 
 class PlacementSearchResult(NamedTuple):
-    """The result of a search: the node of each needed Pod, by key. It is empty if none was found in
-    `steps`."""
+    """The number of placements tried, and the (Pod key, node) pairs of one that works; empty if none."""
 
     steps: int
     found: tuple[tuple[str, str], ...] = ()
@@ -43,8 +42,8 @@ class PlacementSearchResult(NamedTuple):
 def search_placements(state: State, entity: Entity, now: int) -> PlacementSearchResult | None:
     """Try all placements that could start `entity` now; None if there are too many.
 
-    It tries every node, but not every volume and device. So once a Pod with claims was placed, to find
-    nothing proves nothing, and gives None, too.
+    It tries every node, but not every volume and device. So a failed search for Pods with claims proves
+    nothing, and also returns None.
     """
     own = pods_to_try(state, entity)
     need = placement_need_of(state, entity)
@@ -73,7 +72,7 @@ def search_placements(state: State, entity: Entity, now: int) -> PlacementSearch
 
 
 def scheduler_would_miss(state: State, entity: Entity, searched: PlacementSearchResult, now: int) -> bool:
-    """Whether the scheduler would not find what `searched` has found, if it tried `entity` now."""
+    """Return True if the exhaustive search found a placement, but the scheduler would now fail."""
     if entity.is_pod or not searched.found:
         return False
     lean = state.config.siblings == "lean"
@@ -82,7 +81,7 @@ def scheduler_would_miss(state: State, entity: Entity, searched: PlacementSearch
 
 
 class _Demand(NamedTuple):
-    """`needed` members of a PodGroup must be on `rows`."""
+    """One part of a placement plan: how many members of a PodGroup must fit on which nodes."""
 
     needed: int
     need: PlacementNeed
@@ -122,7 +121,7 @@ def _count_pods_in_plan(plan: _Plan) -> int:
 
 
 class _PlacementSearch:
-    """A search through the placements of one plan in `usage`, which is restored afterwards.
+    """A backtracking search for a node for each needed Pod. It leaves `usage` as it was.
 
     `in_order`: the order of members makes no difference, so only one is tried.
     """
@@ -154,7 +153,7 @@ class _PlacementSearch:
         return placement
 
     def _place_remaining(self) -> bool:
-        """Place the other members. If this fails, those placed here are removed again."""
+        """Place the still unplaced Pods recursively; on failure, undo that and return False."""
         open_ = [index for index, missing in enumerate(self._missing) if missing]
         if not open_:
             return True

@@ -20,7 +20,7 @@ NOT_FOUND = "notFound"
 
 
 class Feasibility(NamedTuple):
-    """The result of a proof: `infeasible`, for the reason `by`, or `notFound`: a placement may exist.
+    """Whether a gang can be placed: `proof` is `infeasible` (reason in `by`), or `notFound` if unproven.
 
     `missed` is a placement that exists and that the scheduler does not find.
     """
@@ -36,12 +36,12 @@ def check_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
     Nothing is shown if a plugin of another package is enabled and cannot be used.
     """
     try:
-        return _prove_or_search(state, entity, now)
+        return _determine_feasibility(state, entity, now)
     except PluginError:
         return Feasibility(NOT_FOUND)
 
 
-def _prove_or_search(state: State, entity: Entity, now: int) -> Feasibility:
+def _determine_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
     if (root := state.group_of(entity.name)) is not None and has_minimum_with_followers(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
     argument = infeasibility_reason(state, entity, now)

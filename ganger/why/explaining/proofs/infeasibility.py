@@ -39,7 +39,7 @@ def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
     )
     scarce = None
     if usage.profile.checks_resources:
-        scarce = _total_shortage_reason(usage, need, _who_requests_text(need, alone=entity.is_pod))
+        scarce = _total_shortage_reason(usage, need, _request_sentence_start(need, alone=entity.is_pod))
     if scarce is not None:
         return scarce
     try:
@@ -69,7 +69,7 @@ def _too_few_members_reason(need: PlacementNeed) -> str | None:
 
 
 def _total_shortage_reason(usage: NodeUsage, need: PlacementNeed, who: str) -> str | None:
-    """Return a reason if even the smallest sufficient Pods request more of a resource than there is."""
+    """Return a reason if the gang's smallest total request exceeds the cluster's total or free amount."""
     scarce = None
     shapes = {shape for part in need.self_and_descendants() for shape in part.shape_counts}
     asked_for = {PODS} | {resource for shape in shapes for resource, _ in shape.requests}
@@ -123,7 +123,7 @@ def _sum_smallest_requests(resource: str, waiting: Counter[PodShape], needed: in
 
 
 def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str | None:
-    """Return a reason if too few Pods fit on `rows`, even with each shape counted alone."""
+    """Return a reason if too few Pods fit on the nodes, even if unlike Pods did not compete; else None."""
     places = need.candidate_node_sets(usage, rows)
     if not places:
         is_empty = "" in usage.columns.labels(str(need.key)).values
@@ -154,7 +154,7 @@ def _too_few_groups_fit_reason(usage: NodeUsage, need: PlacementNeed, places: li
 
 
 def _describe_max_fit(most: int, need: PlacementNeed, what: str) -> str:
-    """The sentence that only `most` of what `need` needs fit, in the cluster or in one topology domain."""
+    """Return a sentence like `at most 3 of the 4 members needed fit in one rack`."""
     where = "" if need.key is None else f" in one {need.key}"
     if need.needed == 1:
         return f"the {what} needed does not fit{where}"
@@ -163,7 +163,7 @@ def _describe_max_fit(most: int, need: PlacementNeed, what: str) -> str:
 
 
 def _max_members_fitting(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> int:
-    """An upper limit for the members that fit on `rows`."""
+    """Return an upper bound on how many of the group's Pods fit on the given nodes."""
     return sum(
         min(count, *_fit_upper_bounds(usage, shape, rows, count))
         for shape, count in need.shape_counts.items()
@@ -171,7 +171,7 @@ def _max_members_fitting(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> i
 
 
 def _anti_affinity_clause(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str:
-    """The label that allows only one member for each value, if that is why too few fit."""
+    """Return ` (only one for each <label>)` if self anti-affinity is why too few Pods fit; else ""."""
     alone = sum(
         min(count, next(_fit_upper_bounds(usage, shape, rows, count)))
         for shape, count in need.shape_counts.items()
@@ -181,9 +181,9 @@ def _anti_affinity_clause(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> 
 
 
 def _fit_upper_bounds(usage: NodeUsage, shape: PodShape, rows: Rows, count: int) -> Iterator[int]:
-    """Upper limits for the Pods of `shape`, of `count`, that fit on `rows`.
+    """Yield upper bounds on how many equal Pods fit on the given nodes.
 
-    The first one is by free resources, the others by labels that allow only one Pod for each value.
+    The first comes from free resources, the others from the Pods' anti-affinity to each other.
     """
     able = rows[(node_eligibility(usage, shape).allowed & _anti_affinity_mask(usage, shape))[rows]]
     fits = usage.count_fitting_pods(shape, able, count)
@@ -195,8 +195,7 @@ def _fit_upper_bounds(usage: NodeUsage, shape: PodShape, rows: Rows, count: int)
 
 
 def _anti_affinity_mask(usage: NodeUsage, shape: PodShape) -> Mask:
-    """The nodes that are not ruled out for `shape` by anti-affinity. With more Pods, there can only be
-    fewer."""
+    """Return a mask of the nodes that anti-affinity allows. Placing more Pods can only shrink it."""
     mask = np.ones(len(usage), dtype=np.bool_)
     if (around := relevant_topology_counts(usage, shape)) is not None:
         for tally in (*around.avoided, *around.repelled.values()):
@@ -216,7 +215,7 @@ def _self_anti_affinity_keys(usage: NodeUsage, shape: PodShape) -> list[str]:
     ]
 
 
-def _who_requests_text(need: PlacementNeed, *, alone: bool) -> str:
+def _request_sentence_start(need: PlacementNeed, *, alone: bool) -> str:
     if alone:
         return "it requests"
     what = "member" if need.is_leaf else "group"

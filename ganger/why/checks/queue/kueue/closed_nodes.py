@@ -8,7 +8,7 @@ from ganger.domain.quota.objects import KueuePodSet
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.counterfactuals.cordons import is_tolerated_after_repair, repair_and_uncordon_remedy
-from ganger.why.explaining.misfits.closed_nodes import closed_node_clauses, domains_needing_closed_nodes
+from ganger.why.explaining.misfits.closed_nodes import describe_closed_nodes, domains_needing_closed_nodes
 
 
 def closed_node_clauses_and_remedy(
@@ -23,5 +23,5 @@ def closed_node_clauses_and_remedy(
         if nodes := domain.fewest_nodes_to_open(lambda node: is_tolerated_after_repair(node, tolerations)):
             remedy = repair_and_uncordon_remedy(nodes)
             remedy = replace(remedy, commands=kubectl_commands_for(queued.case, remedy.edits))
-            return closed_node_clauses(domain, pods.required_topology, tolerations), [remedy]
-    return closed_node_clauses(domains[0], pods.required_topology, tolerations) if domains else [], []
+            return describe_closed_nodes(domain, pods.required_topology, tolerations), [remedy]
+    return describe_closed_nodes(domains[0], pods.required_topology, tolerations) if domains else [], []

@@ -36,7 +36,7 @@ def kueue_finding(
     *,
     is_used_by_others: bool | None = False,
 ) -> Finding:
-    """Build a finding that `agrees` if Kueue refuses the job too, and both or neither blame the quota."""
+    """Build a finding that quotes Kueue's message. It sets `agrees` if both or neither blame the quota."""
     quote = queued.kueue_message
     is_same = quote is not None and ("insufficient" in quote.message) == (code == Code.QUEUE_QUOTA_EXCEEDED)
     return Finding(

@@ -18,7 +18,7 @@ from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_wait_for_quota_users
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_advice
 from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
@@ -29,9 +29,9 @@ from ganger.why.checks.queue.kueue.more_quota import (
 )
 from ganger.why.checks.queue.kueue.remedies import (
     editable_resource_groups,
-    other_queue_remedies,
     raise_quota_remedy,
     set_resource_groups_remedy,
+    switch_queue_remedies,
 )
 
 _MAX_NAMED_USERS: Final = 3
@@ -79,7 +79,7 @@ class KueueQuotaCheck(Check):
         clauses[place:place] = filter(
             None, (_cached_no_preemption_clause(queued, queue, each) for each in deciding)
         )
-        clauses[:0] = _earlier_pod_set_clauses(queued, failed)
+        clauses[:0] = _prior_pod_set_quota_clauses(queued, failed)
         remedies = list(kueue_quota_remedies(queued, queue, rules)) if queued.should_search_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
             clauses[:0] = _no_reclaim_clauses(queued, queue, borrowed)
@@ -107,7 +107,7 @@ class KueueQuotaCheck(Check):
 
 
 def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
-    """Return True if some of what the job lacks is within the nominalQuota of its own queue."""
+    """Return True if the job lacks quota that its own ClusterQueue has lent to other queues."""
     tree, lacking = (
         queued.quota_tree,
         (each for grade in queued.failed_flavor_attempts for each in lacking_resources(grade)),
@@ -121,7 +121,7 @@ def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
 def _borrowing_that_forbids_reclaim(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> dict[FlavorResource, int]:
-    """Return how much the job must borrow of each pair, if some of what it lacks is its queue's own quota.
+    """Return the amounts that the job must borrow, if this stops it from reclaiming lent quota.
 
     Kueue takes back lent quota only for a job that borrows nothing, not even another resource.
     """
@@ -159,7 +159,7 @@ def _no_reclaim_clauses(
         yield (f"{needs}, and the nominalQuota is {format_amount(name, nominal)}{in_use}",)
 
 
-def _earlier_pod_set_clauses(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
+def _prior_pod_set_quota_clauses(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
     for each in queued.admission.grades if failed else ():
         if each.pod_set == failed[0].pod_set:
             return
@@ -190,7 +190,7 @@ def _why_flavor_fails_clauses(
 
 
 def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
-    """Yield a clause if the flavor has nodes, and all together are too small. More quota cannot help."""
+    """Yield a clause if all nodes of the flavor together have less than the job requests."""
     flavor, resource = short.pair
     amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
     has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
@@ -247,7 +247,7 @@ def _limiting_quota_clauses(
 def _cached_quota_user_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> tuple[Phrase, ...]:
-    """Return the clauses on the quota's users, cached for all jobs: they do not depend on the request."""
+    """Return clauses naming the queues and jobs that use the quota, cached across all waiting jobs."""
     alike = (
         _quota_user_clauses,
         queue.name,
@@ -374,7 +374,7 @@ class UncoveredResourceCheck(Check):
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]
         clauses += _limit_range_default_clauses(case, names)
-        remedies = list(other_queue_remedies(queued))
+        remedies = list(switch_queue_remedies(queued))
         if groups := editable_resource_groups(queued, queue.node):
             groups[0]["coveredResources"] += names
             for flavor in groups[0]["flavors"]:
@@ -402,7 +402,7 @@ def _limit_range_default_clauses(case: Case, names: tuple[str, ...]) -> Iterator
 
 
 def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
-    """Return `finding`, by which `queue` lacks quota, with the jobs to wait for and the stalled ones."""
+    """Add to `finding` which jobs must end to free enough quota, and which quota users are stalled."""
     if not (should_examine_other_jobs(queued.case) and finding.is_used_by_others):
         return finding
     tree, flavors = (
@@ -432,6 +432,6 @@ def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding:
             tree.add(holder)
         return fits
 
-    return with_wait_for_quota_users(
+    return with_quota_user_advice(
         queued.case, finding, list(dict.fromkeys(jobs.values())), frees_enough_quota
     )

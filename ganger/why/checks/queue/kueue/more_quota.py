@@ -31,7 +31,7 @@ def kueue_quota_remedies(
         remedies.queue_policy_remedy(queue.name, *each)
         for each in dict.fromkeys(_preemption_policy_changes(queued, queue, rules))
     )
-    yield from remedies.other_queue_remedies(queued)
+    yield from remedies.switch_queue_remedies(queued)
     if any(each.rule == "priority" for each in rules):
         higher = (each for each in queued.priority_classes if each[1] > queued.workload.priority)
         if enough := next((each for each in higher if queued.would_get_quota(priority=each[1])), None):
@@ -42,10 +42,9 @@ def kueue_quota_remedies(
 def _raise_limit_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade], *, is_too_large: bool
 ) -> Iterator[Remedy]:
-    """Raise the borrowingLimit that binds, or else the quota of its queue.
+    """Yield remedies that raise the limiting borrowingLimit, or the ClusterQueue's nominalQuota.
 
-    For a job that exceeds its whole quota, that becomes large enough for the job. What others use now is no
-    reason for a lasting figure.
+    If the job exceeds even the unused quota, the new value covers only the job, not the usage of other jobs.
     """
     tree, lacking = queued.quota_tree, dict[FlavorResource, int]()
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
@@ -67,7 +66,7 @@ def _raise_limit_remedies(
 
 
 def _needed_quota_increase(tree: QuotaTree, queue: ClusterQueue, pair: FlavorResource, request: int) -> int:
-    """Return by how much the deciding limit must rise for `request`. Usage can exceed a lowered limit."""
+    """Return how much the tightest quota limit must rise to fit `request`, even if already exceeded."""
     if request <= (free := tree.free(queue.node, pair)):
         return 0
     limit = tree.tightest_limit(queue.node, pair)
@@ -76,7 +75,10 @@ def _needed_quota_increase(tree: QuotaTree, queue: ClusterQueue, pair: FlavorRes
 
 
 def _total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
-    """Return the request with sibling Workloads, and with later pod sets that can get no other flavor."""
+    """Return the job's total request for a resource, including its other waiting Workloads.
+
+    Later pod sets count too if the resource has only one flavor.
+    """
     resource, own = short.pair.resource, short.request
     if [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
         fixed = (each for each in queued.workload.pod_sets if each.min_count is None)

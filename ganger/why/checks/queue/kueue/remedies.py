@@ -78,9 +78,9 @@ def _kind_of_quota_node(node: QuotaNode) -> ReadKind:
 def raise_quota_remedy(
     queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[FlavorResource, int]
 ) -> Remedy:
-    """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair.
+    """Return a remedy that raises nominalQuota or borrowingLimit by an amount per flavor and resource.
 
-    It has one command: between two commands, Kueue would admit other jobs by half of the change.
+    It uses a single kubectl command, so that Kueue admits no other job on a half-applied change.
     """
     paths = {
         FlavorResource(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
@@ -106,7 +106,7 @@ def raise_quota_remedy(
     return replace(remedy, commands=(command,))
 
 
-def other_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
+def switch_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
     """Yield remedies to submit the job to another LocalQueue of its namespace, where it would get quota."""
     workload = queued.workload
     others = (
@@ -132,7 +132,7 @@ def priority_class_remedy(queued: QueuedWorkload, name: str, value: int) -> Reme
 def _relabel_job_remedy(
     queued: QueuedWorkload, kind: str, phrase: Phrase, labels: dict[str, str], **spec: object
 ) -> Remedy:
-    """Return a remedy that sets the job's `labels`. Kueue then gives its Workload `spec`."""
+    """Return a remedy that sets labels on the job, and the matching spec fields on its Workload."""
     key, top = queued.workload.key, queued.top_level_part
     edits: list[Edit] = []
     if queued.manifest is not None:

@@ -31,9 +31,9 @@ from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import (
-    other_queue_remedies,
     priority_class_remedy,
     set_fields_remedy,
+    switch_queue_remedies,
 )
 
 _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
@@ -106,7 +106,7 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
                 "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
             )
             clause = (ref, f" has stopPolicy {stop.value}")
-            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *other_queue_remedies(queued)])
+            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *switch_queue_remedies(queued)])
         case "namespaceNotSelected":
             return _unselected_namespace_finding(queued)
         case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
@@ -116,7 +116,7 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
 
 
 def _not_enqueued_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
-    """Return the finding for a Workload that another program gates. So no command is offered."""
+    """Return the finding for a Workload that another controller gates before Kueue can queue it."""
     if stop.value == "OnHold":
         why, then = "its Workload is OnHold, as that of a StatefulSet with 0 replicas", "scale its job up"
     elif stop.field == "WaitingForReplacementPods":
@@ -151,7 +151,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
         remedy = set_fields_remedy("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
         return kueue_finding(
-            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *other_queue_remedies(queued)]
+            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *switch_queue_remedies(queued)]
         )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
     unmet = tuple(each for each in queue.namespace_selector if not selects_labels((each,), labels))
@@ -172,7 +172,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
             namespace, {each.key: next(iter(each.values), "true") for each in unmet}
         )
     return kueue_finding(
-        queued, "queue.namespaceNotSelected", clauses, [remedy, *other_queue_remedies(queued)]
+        queued, "queue.namespaceNotSelected", clauses, [remedy, *switch_queue_remedies(queued)]
     )
 
 
@@ -204,7 +204,7 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
         create = Remedy(
             kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
         )
-    return kueue_finding(queued, "queue.objectMissing", clauses, [*other_queue_remedies(queued), create])
+    return kueue_finding(queued, "queue.objectMissing", clauses, [*switch_queue_remedies(queued), create])
 
 
 def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:

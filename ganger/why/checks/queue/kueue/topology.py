@@ -36,7 +36,7 @@ class KueueTopologyCheck(Check):
 
 
 def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
-    """Return the finding that `pods` exceed each domain of each flavor. More quota would not help either."""
+    """Return a finding if the pod set fits no topology domain of any flavor, even when empty; else None."""
     level, groups = pods.required_topology, queued.queue.groups if queued.queue else ()
     if not (level or queued.admission.no_topology):
         return None
@@ -115,9 +115,9 @@ def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
 
 
 def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
-    """Return the remedy to prefer the topology that `sets` require.
+    """Return a remedy that turns the pod sets' required topology into a preferred one.
 
-    It has edits if a template requires it.
+    It can be tested only if the annotation is found in a Pod template.
     """
     from ganger.why.case.job_edits import template_edits
 

@@ -14,7 +14,7 @@ from ganger.why.checks.awaited.blocking_jobs import with_stalled_job_ahead
 from ganger.why.checks.awaited.ending_jobs import strict_fifo_blocker
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
-from ganger.why.checks.queue.kueue.remedies import other_queue_remedies, queue_policy_remedy
+from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy, switch_queue_remedies
 
 _MAX_NAMED_BLOCKERS = 3
 
@@ -40,7 +40,7 @@ class BehindOtherWorkloadCheck(Check):
             ]
             remedies = [
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
-                *other_queue_remedies(queued),
+                *switch_queue_remedies(queued),
             ]
             found = kueue_finding(
                 queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies, is_used_by_others=passes
@@ -55,7 +55,7 @@ class BehindOtherWorkloadCheck(Check):
                     queued,
                     Code.QUEUE_BEHIND_ANOTHER,
                     [first],
-                    other_queue_remedies(queued),
+                    switch_queue_remedies(queued),
                     is_used_by_others=True,
                 )
                 continue
@@ -74,7 +74,7 @@ class BehindOtherWorkloadCheck(Check):
 
 
 class HasQuotaNotAdmittedCheck(Check):
-    """The quota is there: the job waits for admission checks, for its victims, or for Kueue's next cycle."""
+    """Finds a job that has enough quota, but waits for admission checks, a preemption or Kueue's retry."""
 
     codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
 
