@@ -23,7 +23,7 @@ MAX_IDLE: Final = 512
 class Timer(Protocol):
     """A call that is scheduled for later."""
 
-    def cancel_if_unsent(self) -> None: ...
+    def cancel(self) -> None: ...
 
 
 CallLater = Callable[[float, Callable[[], None]], Timer]
@@ -69,7 +69,7 @@ class TimeLimitedConnection(HttpToolsProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._idle.discard(self.transport)
-        self._next_check.cancel_if_unsent()
+        self._next_check.cancel()
         super().connection_lost(exc)
 
     def on_headers_complete(self) -> None:

@@ -38,7 +38,7 @@ class ChangeFeed:
     """Calls subscribers when a stream has grown, from a thread that starts with the first subscriber.
 
     `listen` opens the connection, again after each failure. Without a connection, `ask` reads the positions
-    of all streams. `current_error` is the error if neither works, else None.
+    of all streams. `failure` is the error if neither works, else None.
     """
 
     def __init__(self, listen: Callable[[], ChangeConnection], ask: Callable[[], Positions]) -> None:

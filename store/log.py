@@ -81,7 +81,7 @@ class EventLog:
         self._locked: tuple[int, Connection] | None = None  # see _reuse_connection
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
-        self._forgotten = 0  # of the head for which `_cached_owners` is right
+        self._forgotten = 0  # of the head for which `_known` is right
 
     @cached_property
     def _reader(self) -> "StreamReader":

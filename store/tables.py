@@ -149,7 +149,8 @@ beginnings = Table(
     Column("chain_hash", LargeBinary, nullable=False),  # of that event
     Column("start_hash", LargeBinary, nullable=False),  # of the state and all carried events
     Column("line", LargeBinary, nullable=False),  # the state, see store.beginnings
-    Column("carried", LargeBinary),  # of a pruned stream, see store.beginnings.read_carried_event_checksums
+    # Of a pruned stream, see store.beginning_rows.read_carried_event_checksums.
+    Column("carried", LargeBinary),
 )
 
 origins = Table(

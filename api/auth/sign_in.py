@@ -47,7 +47,9 @@ async def sign_in(request: Request) -> Response:
     form = dict(parse_qsl((await read_body(request))[: 8 * MAX_TOKEN_BYTES].decode(errors="replace")))
     wanted = form["next"] if _OWN_PAGE.fullmatch(form.get("next", "")) else ROOT
     try:
-        token = await run_in_threadpool(_validate_token, _require_authority(request), form.get("token", ""))
+        token = await run_in_threadpool(
+            _parse_and_authenticate_token, _require_authority(request), form.get("token", "")
+        )
     except Refused as refusal:
         return _render_form(request, wanted, refusal)
     reply = RedirectResponse(wanted, status_code=303)
@@ -80,7 +82,7 @@ def render_access_denied_page(request: Request, refusal: Refused) -> Response:
     return _render_form(request, f"{page}?{query}" if query else page, refusal)
 
 
-def _validate_token(authority: Authority, text: str) -> str:
+def _parse_and_authenticate_token(authority: Authority, text: str) -> str:
     if len(text) > MAX_TOKEN_BYTES:
         raise BadRequest(f"token: Too long: may not be more than {MAX_TOKEN_BYTES} bytes, to fit in a cookie")
     token = parse_token(text)

@@ -40,7 +40,7 @@ class Scores(msgspec.Struct, frozen=True):
 
 
 _POINTS_AT = tuple((plugin.score_single_node, attrgetter(plugin.weight)) for plugin in USAGE_SCORES)
-"""Each usage score's `points_at` and weight getter, bound once: they run for every placed Pod."""
+"""Each usage score's `score_single_node` and weight getter, bound once: they run for every placed Pod."""
 
 
 def plugin_weight(plugin: Score, weights: Weights) -> int:

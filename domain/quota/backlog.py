@@ -65,7 +65,9 @@ class QueueBacklog:
                 for key, alike in self._awake.items()
                 if all(
                     amount <= reach.get(name, 0)
-                    or self._may_preempt_to_borrow(name, amount, alike.priority > lowest_priority, rivals)
+                    or self._may_preempt_over_nominal_quota(
+                        name, amount, alike.priority > lowest_priority, rivals
+                    )
                     for name, amount in alike.asks
                 )
             }
@@ -113,7 +115,7 @@ class QueueBacklog:
             for ours, parent in pairwise(tree.path_to_root(self.queue.node))
         }
 
-    def _may_preempt_to_borrow(
+    def _may_preempt_over_nominal_quota(
         self, resource: str, amount: int, outranks_some: bool, rivals: dict[QuotaNode, DominantShare]
     ) -> bool:
         """Whether a Workload may preempt for an `amount` that its queue would have to borrow."""

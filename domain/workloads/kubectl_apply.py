@@ -178,7 +178,7 @@ class ServerRefusal(NamedTuple):
         raise _refusal_error(self.ref, shown)
 
 
-def unserved_kind_clause(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
+def missing_crd_clause_or_raise(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
     """Explain that a kind needs a CRD from an earlier manifest. Raise BadRequest if there is no such CRD."""
     if (definition := _find_crd(manifest, earlier)) is not None:
         return _needs_uncreated_object_clause(definition)

@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import (
     active_reservations,
     is_blocked_by_reservation,
-    next_timer_expiry,
+    next_policy_deadline,
 )
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
@@ -102,7 +102,7 @@ class OutdatedStatuses:
         """Track reserved and avoided nodes. Return the names of jobs that gained or lost a reservation."""
         setbacks = state.gpu.setbacks
         reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
-        refusing = setbacks.has_refusing_nodes and (state.position, next_timer_expiry(state, now))
+        refusing = setbacks.has_refusing_nodes and (state.position, next_policy_deadline(state, now))
         surroundings = (reserved or refusing) and (reserved, refusing, state.nodes.current_columns())
         if surroundings == self._surroundings:
             return []

@@ -42,8 +42,8 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
     )
     for gang in islice(gated, _MAX_GANGS):
         subject = gang.group.subject
-        room_without, unknown_without = _describe_fit_or_why_unknown(without, subject)
-        room, unknown = _describe_fit_or_why_unknown(changed, subject)
+        room_without, unknown_without = _fit_text_and_unknown_reason(without, subject)
+        room, unknown = _fit_text_and_unknown_reason(changed, subject)
         yield HeldOutcome(
             group=subject,
             system=gang.system.system,
@@ -54,7 +54,7 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
         )
 
 
-def _describe_fit_or_why_unknown(fork: Fork, subject: str) -> tuple[str, str]:
+def _fit_text_and_unknown_reason(fork: Fork, subject: str) -> tuple[str, str]:
     """Return two texts: where the group's Pods fit, and why that is unknown. Each may be empty."""
     group = fork.state.group_of(subject)
     assert group is not None

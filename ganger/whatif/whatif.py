@@ -383,7 +383,9 @@ def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> Comp
         requests=len(without.requests.made),
         dropped=len(without.requests.made - changed.requests.made),
         elsewhere=tuple(_pods_moved_from_logged_node(log, without.state, stop)),
-        without_end=tuple(sorted({key for fork in forks for key in fork.requests.pods_without_end})),
+        without_end=tuple(
+            sorted({key for fork in forks for key in fork.requests.pods_with_unknown_run_time})
+        ),
     )
 
 

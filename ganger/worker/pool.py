@@ -163,7 +163,7 @@ class Pool:
                 self._work_queue.add_after(name, delay_s)
             self._clear_backoff(name)
         except self._final as error:
-            self._stop_after_fatal_error(name, error)
+            self._retire_failed_worker(name, error)
         except Exception as error:  # noqa: BLE001 — logged, and tried again
             self._back_off_after_error(name, error)
         finally:
@@ -337,7 +337,7 @@ class Pool:
             del self._backoff_s[name]
             log.warning("%s continues", describe_worker(name))
 
-    def _stop_after_fatal_error(self, name: str, error: Exception) -> None:
+    def _retire_failed_worker(self, name: str, error: Exception) -> None:
         log.error("%s has ended: %s", describe_worker(name), error)
         self.ended[name] = error
         self._release_lease(name)

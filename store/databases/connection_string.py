@@ -30,7 +30,7 @@ _PASSWORD: Final = re.compile(r"(?i)(password|pwd)\s*=")
 def parse_postgres_location(location: str) -> URL:
     """Parse a PostgreSQL URL, or the `key=value` form of libpq. Raises StoreError."""
     is_url = _SCHEME.match(location)
-    readers = [_parse_with_libpq, _parse_with_sqlalchemy] if is_url else [_parse_with_libpq]
+    readers = [_parse_with_libpq, _libpq_parameters_from_url] if is_url else [_parse_with_libpq]
     if _SQLALCHEMY_URL.search(location):
         readers.reverse()
     for read in () if _AT_IN_PASSWORD.match(location) else readers:
@@ -53,7 +53,7 @@ def _parse_with_libpq(location: str) -> dict[str, str]:
     return found
 
 
-def _parse_with_sqlalchemy(location: str) -> dict[str, str]:
+def _libpq_parameters_from_url(location: str) -> dict[str, str]:
     _, arguments = PGDialect_psycopg().create_connect_args(make_url(location))  # type: ignore[no-untyped-call]
     return _parse_conninfo(make_conninfo(**arguments))
 

@@ -73,7 +73,7 @@ def test_example_cluster_files_match_their_recordings(name: str, request: pytest
     assert path.read_text(encoding="utf-8") == text
 
 
-def test_example_audit_log_matches_its_recording(request: pytest.FixtureRequest) -> None:
+def test_example_audit_log_is_a_byte_copy_of_the_fixture(request: pytest.FixtureRequest) -> None:
     path, recording = EXAMPLES / "audit.jsonl", (AUDITED / "gang-lacks-gpus.audit.jsonl").read_bytes()
     if request.config.getoption("--rewrite-golden"):
         path.write_bytes(recording)

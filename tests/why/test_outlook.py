@@ -102,7 +102,7 @@ def test_oversized_request_is_lowered_to_node_size_not_to_free_capacity():
     ]
 
 
-def test_remedy_for_bad_selector_comes_first_although_cluster_is_full():
+def test_first_remedy_in_a_full_cluster_is_untested_and_the_job_then_waits():
     answered = ask_why(*job("large", 64, nodeName="n"), *job("train", 8, 2, nodeSelector={"pool": "none"}))
     assert answered.would_help[0].then_waits
     assert not answered.would_help[0].proved

@@ -29,7 +29,7 @@ from ganger.domain.admission.configuration.plugins import (
     plugin_faults,
     resolve_filters_and_scores,
 )
-from ganger.domain.admission.configuration.policy import read_policy
+from ganger.domain.admission.configuration.policy import parse_gpu_policy_settings
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile, Weights
@@ -111,7 +111,7 @@ class _ConfigParser:
         section = read.ganger or Ganger()
         return _build_omitting_defaults(
             SchedulerConfigured,
-            gpu=read_policy(section, profiles, self.found, self.notes),
+            gpu=parse_gpu_policy_settings(section, profiles, self.found, self.notes),
             initial_backoff_us=initial * SECOND,
             max_backoff_us=longest * SECOND,
             profiles=tuple(profiles),

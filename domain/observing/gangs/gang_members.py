@@ -231,9 +231,9 @@ class GangMembers:
     def _is_from_newer_job(self, new: GangMember, old: GangMember) -> bool:
         if not old.is_bound or new.owner != old.owner or new.owner_uid == old.owner_uid:
             return False
-        return self._latest_creation_time(new) >= self._latest_creation_time(old)
+        return self._newest_pod_time_of_member(new) >= self._newest_pod_time_of_member(old)
 
-    def _latest_creation_time(self, member: GangMember) -> str:
+    def _newest_pod_time_of_member(self, member: GangMember) -> str:
         return max(self._members[pod].created for pod in self.pod_keys_by_member(member.group)[member])
 
     def _add_to_indexes(self, pod: str, member: GangMember) -> None:

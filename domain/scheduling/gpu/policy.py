@@ -16,7 +16,7 @@ from ganger.domain.scheduling.gpu.release import is_evicted_as_incomplete_gang
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.gpu.reservations import (
     active_reservations,
-    next_timer_expiry,
+    next_policy_deadline,
     node_usage_for_attempt,
 )
 from ganger.domain.scheduling.gpu.retry import next_decision
@@ -68,7 +68,7 @@ class GpuRules(Policy):
             return due
         if now not in self._cached_time_without_decision() and self.next_decision(now, attempt) is not None:
             return 0
-        timers = due, next_timer_expiry(self.state, now), next_hold_review_time(self.state, now)
+        timers = due, next_policy_deadline(self.state, now), next_hold_review_time(self.state, now)
         return min((at for at in timers if at is not None), default=None)
 
     def _cached_time_without_decision(self) -> list[int]:

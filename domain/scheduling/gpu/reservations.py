@@ -35,16 +35,16 @@ def active_reservations(state: State, now: int) -> Sequence[Reservation]:
         return [*kept_capacity_reservations(state, policy, now), *logged_holds(state)]
 
     return state.cached(
-        active_reservations, (state.position, next_timer_expiry(state, now)), list_reservations
+        active_reservations, (state.position, next_policy_deadline(state, now)), list_reservations
     )
 
 
-def next_timer_expiry(state: State, now: int) -> int | None:
+def next_policy_deadline(state: State, now: int) -> int | None:
     """Return the next time that a reservation, pause or node avoidance ends, or a gang becomes evictable."""
     policy = state.policy
     assert policy is not None
     timers = state.cached(
-        next_timer_expiry,
+        next_policy_deadline,
         state.position,
         lambda: [
             *kept_capacity_expiry_times(state, policy),

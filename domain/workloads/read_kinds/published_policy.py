@@ -46,13 +46,13 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
     def gpu_settings(self) -> GpuPolicy | None:
         """The settings of the policy `gpu`; None for another policy, or for invalid settings."""
         from ganger.domain.admission.api_types.kube_scheduler import Ganger
-        from ganger.domain.admission.configuration.policy import read_policy
+        from ganger.domain.admission.configuration.policy import parse_gpu_policy_settings
 
         own = Ganger(
             policy=self.policy, order=self.order, hold_factor=self.hold_factor, hold_after=self.hold_after
         )
         faults: list[FieldError] = []
-        policy = read_policy(own, (), faults, [])
+        policy = parse_gpu_policy_settings(own, (), faults, [])
         return None if faults else policy
 
 

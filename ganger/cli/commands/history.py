@@ -76,7 +76,7 @@ def command(
         asked: Iterable[HistoryEntry] = (each for each in found if not types or each.type in types)
         entries = islice(reversed(deque(asked, limit)) if order == "newest" else asked, limit)
         if output == "json":
-            _stream_entries_as_json(entries)
+            _print_entries_as_json(entries)
         else:
             print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
 
@@ -95,7 +95,7 @@ def _filter_by_position(
     return entries
 
 
-def _stream_entries_as_json(entries: Iterable[HistoryEntry]) -> None:
+def _print_entries_as_json(entries: Iterable[HistoryEntry]) -> None:
     separator = "["
     for entry in entries:
         print(f"{separator}\n{escape_unsafe_characters(msgspec.json.encode(entry).decode())}", end="")

@@ -88,7 +88,7 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
     """
     kinds: dict[tuple[str, str], Kind] = {}
     for path in ("/api", "/apis"):
-        for group, version, resource in _discover_resources(client, path, groups):
+        for group, version, resource in _iter_group_version_resources(client, path, groups):
             if "list" not in (resource.verbs or ()):
                 continue
             name = resource.response_kind.kind
@@ -104,7 +104,7 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
     return list(kinds.values())
 
 
-def _discover_resources(
+def _iter_group_version_resources(
     client: ApiClient, path: str, groups: Collection[str] | None
 ) -> Iterator[tuple[str, str, _Resource]]:
     root = client.decode_body(client.get(path, accept=_ACCEPT).body, _Root, path)

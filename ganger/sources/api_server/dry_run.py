@@ -49,7 +49,9 @@ class DryRunSender:
         ref = kubectl_apply.validated_ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
         if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
-            return DryRunAnswer(ref, written, doubt=kubectl_apply.unserved_kind_clause(ref, written, earlier))
+            return DryRunAnswer(
+                ref, written, doubt=kubectl_apply.missing_crd_clause_or_raise(ref, written, earlier)
+            )
         namespace = ref.namespace if kind.namespaced else ""
         ref, path = replace(ref, namespace=namespace), Collection(kind, quote(namespace) or None).path
         manifest = {**written, "metadata": {**written["metadata"], "namespace": namespace}}

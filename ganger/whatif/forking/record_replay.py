@@ -299,7 +299,7 @@ class RecordReplayer(RequestReplayer):
         return earliest_time(self._pods.next_due(), super().next_due)
 
     @property
-    def pods_without_end(self) -> list[str]:
+    def pods_with_unknown_run_time(self) -> list[str]:
         return self._pods.pods_with_unknown_run_time()
 
     def replay_next(self) -> None:

@@ -55,7 +55,7 @@ class RequestReplayer:
         return None if self._next is None else self._next.position
 
     @property
-    def pods_without_end(self) -> list[str]:
+    def pods_with_unknown_run_time(self) -> list[str]:
         """The keys of Pods that never end in the fork because their run time was not recorded."""
         return []
 

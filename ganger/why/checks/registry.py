@@ -66,7 +66,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "evictions.EvictedByKaiCheck",
         "terminating_pods.BlockedByTerminatingPodsCheck",
         "not_tried.NotAttemptedCheck",
-        "evictions.WithheldPreemptionCheck",
+        "evictions.PausedOrFutilePreemptionCheck",
         "reserved_for_others.ReservedForOthersCheck",
         "no_room.PodsDoNotFitCheck",
         "faulty_nodes.AvoidedNodesCheck",
@@ -75,7 +75,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "faulty_nodes.UnhealthyNodeTaintCheck",
         "autoscaler.AutoscalerReportCheck",
         "fits.FitsOrCannotTellCheck",
-        "room_ahead.WouldFitLaterCheck",
+        "room_ahead.FitOnceAdmittedCheck",
     ),
     Stage.BINDING: (
         "claims.ClaimsNotReadyCheck",

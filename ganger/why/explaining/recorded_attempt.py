@@ -16,7 +16,7 @@ from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RefusedShape
 from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, NodeSuitability, suitability_for_shape
 from ganger.why.explaining.misfits.obstacles import describe_obstacles
-from ganger.why.explaining.topology_domains import describe_tried_domain
+from ganger.why.explaining.topology_domains import last_tried_domain_label
 
 REFUSED_STATUSES = ("Unschedulable", "Error")
 
@@ -69,7 +69,7 @@ def _summarize_unfit_shape(state: State, shape: ShapeFinding, now: int) -> Shape
         total_nodes=shape.total,
         nodes=tuple(map(_summarize_node_reason, shape.nodes)),
         resources=_requested_and_free_by_resource(state, shape, now),
-        where=describe_tried_domain(state, shape),
+        where=last_tried_domain_label(state, shape),
     )
 
 

@@ -53,7 +53,7 @@ def domain_closest_to_fitting(found: GroupFinding) -> PlacementFinding | None:
     return min(found.placements, key=_nearness_sort_key, default=None)
 
 
-def describe_tried_domain(state: State, shape: ShapeFinding) -> str:
+def last_tried_domain_label(state: State, shape: ShapeFinding) -> str:
     """The domain in which Pods were last tried, as in `rack r1`; empty if their group may use all nodes."""
     pod = state.pods.get(shape.pods[0])
     node = next((node for reason in shape.nodes for node in reason.examples), None)

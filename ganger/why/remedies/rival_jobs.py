@@ -146,9 +146,9 @@ def _rivals_taking_quota(
     if (
         cause.code == Code.CREATION_QUOTA_EXCEEDED
     ):  # it has no queue: the controller that retries first gets it
-        from ganger.why.checks.creation.quota_usage import jobs_competing_for_quota
+        from ganger.why.checks.creation.quota_usage import other_jobs_creating_pods
 
-        return case.cached(jobs_competing_for_quota)
+        return case.cached(other_jobs_creating_pods)
     if cause.code == Code.QUEUE_OVER_LIMIT:
         return [*queue.ahead, *(queue.behind if _frees_room_gradually(remedy) else ())]
     queued, is_anew = queued_workload(after), _requires_resubmit(remedy)

@@ -29,7 +29,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.reservations import next_timer_expiry
+from ganger.domain.scheduling.gpu.reservations import next_policy_deadline
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.objects import starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
@@ -183,7 +183,9 @@ class Trial:
                 if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
                     refused_at = state.position + len(batch.payloads), self.now
             else:
-                due = earliest_time(due, None if state.policy is None else next_timer_expiry(state, self.now))
+                due = earliest_time(
+                    due, None if state.policy is None else next_policy_deadline(state, self.now)
+                )
                 if due is None or due > end:
                     return None
                 self.now = max(self.now, due)

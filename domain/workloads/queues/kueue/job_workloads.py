@@ -121,7 +121,7 @@ def _current_pod_sets(
         if stored is not None and top.declared is not None and top.declared.kind.group == _RAY:
             manifest: Any = top.manifest
             own = reduce(getitem, role.path, manifest) if role.path else whole
-            whole = _with_sidecars(own, stored.specs[role.name.lower()])
+            whole = _with_extra_workload_containers(own, stored.specs[role.name.lower()])
         template = ManifestSection(whole, role.path)
         pods, spec = _pod_set_of_role(top, role, template), template.at("spec").fields
         old = before.get(pods.name)
@@ -145,7 +145,9 @@ def _roles_needing_quota(top: JobPart) -> Sequence[PodRole]:
     return top.reader.roles_for_quota(top.manifest, top.facts)
 
 
-def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_extra_workload_containers(
+    template: Mapping[str, Any], counted: Mapping[str, Any]
+) -> Mapping[str, Any]:
     """Add to a Pod template the containers that only the Workload's Pod spec (`counted`) has.
 
     Not every version of Kueue counts the sidecars that KubeRay adds.

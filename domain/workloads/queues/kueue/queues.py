@@ -1,4 +1,7 @@
-"""Reads queues, cohorts and flavors of both API versions. Each function raises ValueError as a Section."""
+"""Reads queues, cohorts and flavors of both API versions.
+
+Each function raises ValueError as a ManifestSection.
+"""
 
 from collections.abc import Mapping
 from fractions import Fraction

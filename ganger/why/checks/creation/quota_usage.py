@@ -104,7 +104,7 @@ def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[Qu
     ]
 
 
-def jobs_competing_for_quota(case: Case) -> list[Ref]:
+def other_jobs_creating_pods(case: Case) -> list[Ref]:
     """Return a limited list of the namespace's other jobs whose controllers are trying to create Pods."""
     own = {part.ref for part in case.job.parts}
 

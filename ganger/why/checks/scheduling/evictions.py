@@ -26,7 +26,7 @@ _ACTIONS: Final = {
 }
 
 
-class WithheldPreemptionCheck(Check):
+class PausedOrFutilePreemptionCheck(Check):
     """Finds a job that could preempt but does not: preemption is paused, or its binding would fail."""
 
     codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)

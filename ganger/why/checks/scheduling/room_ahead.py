@@ -35,7 +35,7 @@ _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
 
-class WouldFitLaterCheck(Check):
+class FitOnceAdmittedCheck(Check):
     codes = (Code.SCHEDULING_ROOM, Code.SCHEDULING_ROOM_BY_PREEMPTION)
 
     def applies(self, case: Case) -> bool:
