@@ -78,7 +78,7 @@ def _run_checks_until_difference(options: argparse.Namespace) -> Difference | No
         "fork": lambda: find_field_shared_with_fork(log),
         "replay": lambda: find_replay_difference(log),
         "snapshot": lambda: find_snapshot_decision_difference(log),
-        "rules": lambda: None if log.read_start_with_events() else RuleCheck().check_events(events_of(log)),
+        "rules": lambda: None if log.beginning() else RuleCheck().check_events(events_of(log)),
         "policy": lambda: find_gpu_policy_violation(initial_state_of(log), events_of(log)),
         "processes": compare_across_processes,
         "plugin": check_plugin_determinism,

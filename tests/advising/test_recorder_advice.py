@@ -59,7 +59,7 @@ def test_adviser_error_is_logged_and_advice_resumes_after_a_pause(
     with pytest.MonkeyPatch.context() as patch:
         patch.delattr(State, "pending_pods_of")
         assert advice.compute_advice_if_current() == []
-    assert "pending_of" in caplog.text
+    assert "pending_pods_of" in caplog.text
     assert advice.compute_advice_if_current() == []
     record.clock.advance_to(record.clock.now() + PAUSE_AFTER_ERROR_US)
     assert len(advice.compute_advice_if_current()) == 1

@@ -44,7 +44,7 @@ def no_gang_holds_nodes(patch: pytest.MonkeyPatch) -> None:
 
 def no_capacity_is_kept_in_a_backoff(patch: pytest.MonkeyPatch) -> None:
     for module in (kept_capacity, vacancies):
-        patch.setattr(module, "backoff_of", lambda _: 0)
+        patch.setattr(module, "job_controller_backoff_us", lambda _: 0)
 
 
 def a_job_loses_its_place(patch: pytest.MonkeyPatch) -> None:

@@ -156,14 +156,15 @@ from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-store, signals, projection.STEP = open_store(sys.argv[1], create=False), iter([0, 0, 0, signal.SIGKILL]), 90
+store, signals = open_store(sys.argv[1], create=False), iter([0, 0, 0, signal.SIGKILL])
+projection.CHECKPOINT_EVENTS = 90
 
 @event.listens_for(store.backend.writer, "before_cursor_execute")
 def between_jobs_and_checkpoint(connection, cursor, statement, *_):
     if statement.startswith("INSERT INTO report_checkpoints"):
         os.kill(os.getpid(), next(signals))
 
-projection.projection_of(Cluster.open(store, "default", clock=VirtualClock(0)))
+projection.build_projection(Cluster.open(store, "default", clock=VirtualClock(0)))
 """
 
 

@@ -222,7 +222,7 @@ def test_kept_capacity_emits_event_and_ends_when_job_is_being_deleted(world: Wor
     world.create(job("ending", 2))
     lost, other = world.running("ending", 2)
     world.fail(lost, replaced_in_s=3600)
-    assert world.told(other, "RoomKept").startswith("Reserving capacity on 1 node")
+    assert world.told(other, "RoomKept").startswith("Reserving capacity for each Pod that this gang loses")
     world.create(job("next"))
     world.refused("next", 1)
     world.cluster.patch("Job", "ending", {"metadata": {"finalizers": ["example.com/slow"]}})

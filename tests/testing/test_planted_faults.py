@@ -369,7 +369,7 @@ def test_state_machine_reports_schedulable_pod_that_misses_its_retry(tmp_path, m
         machine = ClusterMachine(store)
         machine.apply([node("small", cpu="1"), pod("a", cpu="2")])
         machine.settle()
-        monkeypatch.setattr(type(machine.state.queue), "awake", lambda *_: False)
+        monkeypatch.setattr(type(machine.state.queue), "is_woken", lambda *_: False)
         machine.apply([node("large")])
         failure = failure_of(machine.no_retry_is_missed)
     assert failure.difference.unequal[1:] == ("waits for a change", "Pod default/a bound to large")

@@ -19,7 +19,7 @@ def test_health_endpoints_return_ok_for_get_and_head(api: Api, path: str) -> Non
 
 def test_unavailable_store_fails_readyz_but_not_livez(api: Api) -> None:
     health = api.clusters.health
-    api.clusters.health = SimpleNamespace(failure=StoreUnavailable("the store x cannot be reached"))
+    api.clusters.health = SimpleNamespace(current_error=StoreUnavailable("the store x cannot be reached"))
     reply = api.client.get("/readyz")
     api.clusters.health = health
     assert (reply.status_code, reply.text) == (

@@ -117,10 +117,10 @@ class AllContenders:
                 names.add(min(heads.values(), key=partial(hold_order_key, state)).name)
         self.entities = sorted(map(queue.entities.get, names), key=partial(hold_order_key, state))
 
-    def overdue(self, _):
+    def gangs_eligible_to_hold(self, _):
         return (each for each in self.entities if may_hold_nodes_now(self.state, each, self.now))
 
-    def next_begin(self):
+    def next_hold_eligibility_time(self):
         begins = (earliest_hold_time(self.state, each) for each in self.entities)
         return min((at for at in begins if at > self.now), default=None)
 
