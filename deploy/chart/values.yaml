@@ -10,7 +10,8 @@ checkSecrets: true
 
 image:
   repository: ganger # build it with deploy/Containerfile, and name your registry here
-  tag: "" # default: the version of the chart
+  tag: "" # default: the version of the chart, or no tag with a digest
+  digest: "" # such as sha256:…; it decides which image runs, whatever the tag
   pullSecrets: [] # names
 
 # The PostgreSQL database. Give one of the two. With neither, you make the Secret ganger-store.
@@ -24,7 +25,7 @@ retain: 90d # older events are deleted; "" keeps all. A report on last month nee
 # With null, those that the log declares stay; with [], they go.
 kinds: null
 
-# How the scheduler decides. docs/schedule.md has the rules.
+# How the scheduler decides. docs/schedule.md has the rules. A recorder uses none of these values.
 policy:
   name: gpu # or kube-scheduler
   # order: fair
@@ -60,8 +61,10 @@ server:
 
 # For all Pods.
 nodeSelector: {}
+affinity: {}
 tolerations: []
 priorityClassName: ""
+podLabels: {}
 podAnnotations: {}
 
 # For all containers, including init containers, in the form of a Pod's spec.

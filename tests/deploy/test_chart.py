@@ -42,6 +42,13 @@ PLACE = {
     "nodeSelector": {"pool": "system"},
     "tolerations": [{"operator": "Exists"}],
     "priorityClassName": "high",
+    "affinity": {
+        "nodeAffinity": {
+            "requiredDuringSchedulingIgnoredDuringExecution": {
+                "nodeSelectorTerms": [{"matchExpressions": [{"key": "gpu", "operator": "DoesNotExist"}]}]
+            }
+        }
+    },
 }
 (DATABASE_CA,) = map(
     yaml.safe_load,
@@ -51,6 +58,7 @@ EXTRAS = {
     **DATABASE_CA,
     "extraEnvFrom": [{"secretRef": {"name": "proxy"}}],
     "podAnnotations": {"example.com/pod": "true"},
+    "podLabels": {"example.com/team": "1"},
     "serviceAccount": {"annotations": {"example.com/role": "ganger"}},
     "service": {"annotations": {"example.com/ports": '{"443": "a: b"}'}},
 }
@@ -133,12 +141,22 @@ def test_extras_are_added_to_every_container_pod_account_and_service(mode: str) 
         expected[f"ServiceAccount/ganger-{component}"]["metadata"] |= EXTRAS["serviceAccount"]
         pod = _pod(expected, component)
         pod["metadata"].setdefault("annotations", {}).update(EXTRAS["podAnnotations"])
+        pod["metadata"]["labels"] |= EXTRAS["podLabels"]
         pod["spec"]["volumes"] += EXTRAS["extraVolumes"]
         for container in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
             container["env"] += EXTRAS["extraEnv"]
             container["envFrom"] = EXTRAS["extraEnvFrom"]
             container["volumeMounts"] += EXTRAS["extraVolumeMounts"]
     assert _rendered(values | EXTRAS) == expected
+
+
+@pytest.mark.parametrize(("tag", "name"), [("", "ganger"), ("1", "ganger:1")])
+def test_image_digest_pins_every_container(tag: str, name: str) -> None:
+    digest = "sha256:" + "0a" * 32
+    objects = _rendered({"image": {"tag": tag, "digest": digest}})
+    scheduler, server = (_pod(objects, each)["spec"] for each in ("scheduler", "server"))
+    containers = (*scheduler["initContainers"], *scheduler["containers"], *server["containers"])
+    assert {each["image"] for each in containers} == {f"{name}@{digest}"}
 
 
 def test_null_extra_values_render_the_same_as_defaults() -> None:
@@ -258,6 +276,14 @@ def test_chart_renders_podmonitor_and_prometheusrule_when_enabled(mode: str) -> 
             ["podAnnotations", "checksum/config"],
             id="annotation of the chart",
         ),
+        pytest.param({"podLabels": {"a": 1}}, ["podLabels", "string"], id="number as label"),
+        pytest.param(
+            {"podLabels": {"app.kubernetes.io/name": "mine"}},
+            ['podLabels: Invalid value: "app.kubernetes.io/name"', "the chart"],
+            id="label of the chart",
+        ),
+        pytest.param({"affinity": {"nodeAfinity": {}}}, ["affinity", "nodeAfinity"], id="unknown affinity"),
+        pytest.param({"image": {"digest": "0a" * 32}}, ["digest", "sha256:"], id="digest without algorithm"),
         pytest.param({"serviceAccount": {"name": "mine"}}, ["serviceAccount", "name"], id="account name"),
     ],
 )
@@ -288,12 +314,13 @@ def test_chart_installs_as_recorder_and_upgrades_to_scheduler_on_real_server(
         refused = _helm("upgrade", {}, *there)
         assert refused.returncode == 1
         assert ": Secret ganger-store does not exist; Secret ganger-tls has no key tls.key." in refused.stderr
-        unchecked = {"mode": "recorder", "checkSecrets": False}
+        unchecked = {"mode": "recorder", "checkSecrets": False, "policy": SETTINGS}
         for mode, values in (("recorder", unchecked), ("scheduler", CHANGED)):
             run = _helm("upgrade", values, *there)
             assert (run.returncode, "Warning" in run.stderr) == (0, False), run.stderr
             assert f"kubectl -n ganger rollout status deployment/ganger-{mode}\n" in run.stdout
             assert ("The Secrets were not checked" in run.stdout) == (values is unchecked)
+            assert ("policy.gpuResources has no effect" in run.stdout) == (mode == "recorder")
             found = _by_name(
                 each | {"kind": "Deployment"}
                 for each in server.client.get("/apis/apps/v1/namespaces/ganger/deployments").json()["items"]

@@ -3,6 +3,11 @@
 {app.kubernetes.io/name: ganger, app.kubernetes.io/component: {{ . }}}
 {{- end }}
 
+{{/* The labels of a Pod. Takes the root and the component. */}}
+{{- define "ganger.podLabels" -}}
+{{ merge (include "ganger.selector" (index . 1) | fromYaml) ((index . 0).Values.podLabels | default dict) | toJson }}
+{{- end }}
+
 {{/* The metadata of an object in the namespace. Takes the root, the name, and optionally annotations. */}}
 {{- define "ganger.metadata" -}}
 {name: {{ index . 1 }}, namespace: {{ (index . 0).Release.Namespace | quote }}, labels: {app.kubernetes.io/name: ganger}
@@ -40,7 +45,7 @@ imagePullSecrets:
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- range $key, $value := pick .Values "nodeSelector" "priorityClassName" "tolerations" }}
+{{- range $key, $value := pick .Values "affinity" "nodeSelector" "priorityClassName" "tolerations" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}
@@ -66,7 +71,9 @@ topologySpreadConstraints:
 
 {{/* What each container has. It ends with `env`, so more variables can follow. */}}
 {{- define "ganger.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $image := .Values.image }}
+{{- $tag := $image.tag | default (ternary .Chart.AppVersion "" (empty $image.digest)) -}}
+image: {{ list (list $image.repository $tag | compact | join ":") $image.digest | compact | join "@" | quote }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true

@@ -27,3 +27,7 @@
 {{- range $key, $_ := pick (.Values.podAnnotations | default dict) "checksum/config" "kubectl.kubernetes.io/default-container" }}
 {{- fail (printf "podAnnotations: Invalid value: %q: is already set by the chart" $key) }}
 {{- end }}
+
+{{- range $key, $_ := pick (.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/component" }}
+{{- fail (printf "podLabels: Invalid value: %q: is already set by the chart" $key) }}
+{{- end }}

@@ -17,7 +17,7 @@ spec:
     matchLabels: {{ include "ganger.selector" $mode }}
   template:
     metadata:
-      labels: {{ include "ganger.selector" $mode }}
+      labels: {{ include "ganger.podLabels" (list . $mode) }}
       annotations:
         kubectl.kubernetes.io/default-container: {{ $mode }}
         {{- if $config }}

@@ -8,7 +8,7 @@ spec:
     matchLabels: {{ include "ganger.selector" "server" }}
   template:
     metadata:
-      labels: {{ include "ganger.selector" "server" }}
+      labels: {{ include "ganger.podLabels" (list . "server") }}
       {{- with .Values.podAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
