@@ -23,7 +23,10 @@ DECISIONS = sorted((REPO / "docs" / "decisions").glob("0*.md"))
 LOCKS = sorted((REPO / "requirements").glob("*.lock"))
 
 PAGES = sorted(
-    [REPO / "README.md", REPO / "CONTRIBUTING.md", REPO / "CHANGELOG.md", *(REPO / "docs").glob("*.md")]
+    [
+        *(REPO / f"{name}.md" for name in ("README", "CONTRIBUTING", "CHANGELOG", "SECURITY")),
+        *(REPO / "docs").glob("*.md"),
+    ]
 )
 """The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
 
