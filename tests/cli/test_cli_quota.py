@@ -20,6 +20,15 @@ def test_quota_prints_the_same_tree_from_file_store_and_server(ganger, folder):
     assert 'queue or cohort "team-c" not found' in ganger.error("quota", "team-c")
 
 
+def test_quota_names_effective_quotas_as_not_read(ganger, folder):
+    listed = json.loads(EXAMPLE.read_text())
+    queue = next(each for each in listed["items"] if each["kind"] == "ClusterQueue")
+    queue["status"]["effectiveQuotas"] = {"resourceGroups": []}
+    (folder / "dump.json").write_text(json.dumps(listed))
+    run = ganger("quota", "-f", str(folder / "dump.json"))
+    assert "team-a has status.effectiveQuotas, which were not read" in " ".join((run.out + run.err).split())
+
+
 def test_quota_truncates_the_job_list_unless_one_queue_is_named(ganger, folder):
     listed = json.loads(EXAMPLE.read_text())
     waiting = next(each for each in listed["items"] if each["metadata"]["name"].startswith("job-train"))

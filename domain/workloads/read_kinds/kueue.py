@@ -2,6 +2,7 @@
 
 The status of a queue changes with each Workload. So its figures are not stored: they follow from the
 Workloads. Of `status.fairSharing` only the presence is stored, which shows that fair sharing is on.
+The same is true of `status.effectiveQuotas`, which shows that the quotas of the spec may not apply.
 """
 
 from typing import Final
@@ -95,7 +96,7 @@ CLUSTER_QUEUE: Final = _kueue_kind(
                 ),
             ),
         },
-        status=fields(conditions=CONDITIONS, fairSharing=fields()),
+        status=fields(conditions=CONDITIONS, effectiveQuotas=fields(), fairSharing=fields()),
     ),
 )
 
@@ -106,7 +107,10 @@ LOCAL_QUEUE: Final = _kueue_kind(
 COHORT: Final = _kueue_kind(
     "Cohort",
     "cohorts",
-    fields(spec={**_QUOTAS, "parentName": FieldContent.NAME}, status=fields(fairSharing=fields())),
+    fields(
+        spec={**_QUOTAS, "parentName": FieldContent.NAME},
+        status=fields(effectiveQuotas=fields(), fairSharing=fields()),
+    ),
 )
 
 RESOURCE_FLAVOR: Final = _kueue_kind(

@@ -88,6 +88,10 @@ def _owner_and_group_warnings(case: Case) -> Iterator[ObjectWarning]:
         ref, conditions = Ref.parse(f"Workload/{key}"), _parse_conditions(workload, "kueue")
         admitted = [said.since for name, value, said in conditions if (name, value) == ("Admitted", "True")]
         yield from _event_warnings(ref, case.kube_events_about(group.uid), since=max(admitted, default=0))
+        # NoReservation only repeats that the Workload waits for quota.
+        conditions = [
+            each for each in conditions if (each[0], each[2].reason) != ("Admitted", "NoReservation")
+        ]
         # Before its admission, a Workload has no Pods that could be ready.
         yield from _failed_condition_warnings(
             ref, (each for each in conditions if admitted or each[0] != "PodsReady")

@@ -30,7 +30,11 @@ def kueue_queues(state: State) -> QueuesOfSystem:
     """List Kueue's ClusterQueues and cohorts. A cohort's totals include quota that is not lent out."""
     reading = kueue_reading(state)
     listed = _KueueListing(state, QuotaTree(reading.objects))
-    notes = dict.fromkeys((*map(_invalid_object_note, reading.faults), *listed.notes()))
+    unread = (
+        f"{node.kind} {node.name} has status.effectiveQuotas, which were not read; its spec is shown"
+        for node in reading.with_effective_quotas
+    )
+    notes = dict.fromkeys((*map(_invalid_object_note, reading.faults), *unread, *listed.notes()))
     return QueuesOfSystem(tuple(map(listed.build_queue, listed.tree.nodes)), tuple(notes))
 
 

@@ -10,7 +10,7 @@ from ganger.why.case.warnings import current_warnings
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
 from support.objects.job_objects import batch_job, pod
-from support.paths import TESTS
+from support.paths import REPO, TESTS
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import spec_of
 
@@ -152,6 +152,46 @@ def test_pods_that_are_not_ready_are_a_warning_only_after_the_admission(is_admit
     )
     with case_of(objects, f"Job/n02/{name}") as case:
         assert ("WaitForStart" in [each.said.reason for each in current_warnings(case)]) == is_admitted
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "is_warning"),
+    [
+        ("NoReservation", "The workload has no reservation", False),
+        ("UnsatisfiedAdmissionChecks", "The workload has not all checks ready", True),
+    ],
+)
+def test_a_workload_without_reservation_is_no_warning(reason, message, is_warning):
+    """The texts are those of Kueue's pkg/workload/admissionchecks.go."""
+    objects = objects_of("own-queue-full")
+    own = next(each for each in objects if each["kind"] == "Workload" and "train" in each["metadata"]["name"])
+    conditions = own["status"]["conditions"]
+    conditions.append(conditions[0] | {"type": "Admitted", "reason": reason, "message": message})
+    with case_of(objects, "Job/n02/train") as case:
+        assert (reason in [each.said.reason for each in current_warnings(case)]) == is_warning
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "shares_quota"),
+    [
+        ("ClusterQueue", "team-a", True),
+        ("ClusterQueue", "team-b", True),
+        ("Cohort", "org", True),
+        ("Cohort", "elsewhere", False),
+    ],
+)
+def test_effective_quotas_in_the_cohort_are_named_and_the_spec_is_not_used(kind, name, shares_quota):
+    """Kueue uses them in place of spec.resourceGroups, even if they are empty (KEP-12382)."""
+    objects = json.loads((REPO / "examples/clusters/kueue-lent.json").read_text())["items"]
+    if kind == "Cohort":
+        metadata = {"name": name, "uid": name}
+        objects.append({"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": kind, "metadata": metadata})
+    [changed] = [each for each in objects if (each["kind"], each["metadata"]["name"]) == (kind, name)]
+    changed.setdefault("status", {})["effectiveQuotas"] = {"resourceGroups": []}
+    findings = answer(objects, "Job/research/train").findings
+    clause = f"{kind} {name} has status.effectiveQuotas set, which ganger does not model"
+    assert any(clause in each.clauses for each in findings) == shares_quota
+    assert ("nominalQuota" in repr(findings)) != shares_quota
 
 
 def add_earlier_workload(objects, name, count=None):

@@ -5,6 +5,7 @@ for those that it has changed.
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import cached_property
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -13,8 +14,9 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.quota.answers import QueueStop
-from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaNode, QuotaObjects
 from ganger.domain.quota.order import QueueSortKey, queue_sort_key
+from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.jobs.manifests import ManifestSection
@@ -83,6 +85,12 @@ class ParsedKueueObjects:
             ),
             now_us=state.at,
         )
+        self.with_effective_quotas = [
+            QuotaNode(kind.kind.name, name)
+            for kind in (kinds.COHORT, kinds.CLUSTER_QUEUE)
+            for name, has_them in self._read_all_of_kind(state, kind, _has_effective_quotas).items()
+            if has_them
+        ]
         self.faults = list(dict.fromkeys(self.faults))
         invalid = (each.kind for each in self.faults if each.cause == "notModelled")
         self.objects = replace(objects, unread=frozenset((*_unread_kinds(state), *invalid)))
@@ -124,6 +132,8 @@ class ParsedKueueObjects:
             return tuple(stops)
         if queue is not None and not stops and "Workload" in objects.unread:
             stops.append(QueueStop("unread", "Workload", ""))
+        if queue is not None and self.with_effective_quotas:
+            stops += self._effective_quota_stops(queue.node)
         stops += (
             self.missing_object_stop("Topology", name) for name in topologies if name not in self.levels
         )
@@ -141,6 +151,22 @@ class ParsedKueueObjects:
     def missing_object_stop(self, kind: str, name: str) -> QueueStop:
         """Return the admission obstacle for an object that does not exist, or that was not read."""
         return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
+
+    def _effective_quota_stops(self, queue: QuotaNode) -> list[QueueStop]:
+        """Return an obstacle if `queue` or a part of its tree of cohorts has `status.effectiveQuotas`.
+
+        Kueue then ignores the quotas of the spec, if a feature gate is on. Source: KEP-12382.
+        """
+        path_to_root = self._quota_tree.path_to_root
+        path = path_to_root(queue)
+        for node in (*path, *self.with_effective_quotas):
+            if node in self.with_effective_quotas and path_to_root(node)[-1] == path[-1]:
+                return [QueueStop("notModelled", node.kind, node.name, "status.effectiveQuotas", "set")]
+        return []
+
+    @cached_property
+    def _quota_tree(self) -> QuotaTree:
+        return QuotaTree(self.objects)
 
     def _read_all_of_kind(
         self, state: State, kind: ReadKind, read: Callable[[ManifestSection], _T]
@@ -225,6 +251,10 @@ def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, QueueSortKey
 
 def _has_fair_sharing_status(whole: ManifestSection) -> bool:
     return "fairSharing" in whole.at("status").fields
+
+
+def _has_effective_quotas(whole: ManifestSection) -> bool:
+    return whole.at("status").fields.get("effectiveQuotas") is not None
 
 
 def _infer_uncounted_resources(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], frozenset[str]]:
