@@ -19,6 +19,7 @@ from ganger.cli.source.flags import (
     add_kubectl_flags,
     add_store_options,
     is_kubectl_plugin_flag,
+    move_kubectl_flags_after_command,
     normalize_boolean_flags,
 )
 from ganger.domain.errors import GangerError
@@ -67,8 +68,8 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
         "replay": "Repeat every scheduling decision of a log and compare the results.",
         "serve": "Serve the HTTP API and the web page of a store, and schedule its simulated clusters.",
         "config": "Show or set the scheduler configuration.",
-        "log": "Verify, export or import the event log, or print its head.",
-        "db": "Back up or restore the store, show or upgrade its schema.",
+        "log": "Verify, export, import or prune the event log, or print its head.",
+        "db": "Back up or restore the store, show its size, show or upgrade its schema.",
     },
     "Change a simulated cluster": {
         "apply": "Create or update objects of a simulated cluster from manifests.",
@@ -98,6 +99,10 @@ class LazyCommands(click.Group):
         # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
         is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"
         return add_store_options(cmd_name, add_kubectl_flags(command) if is_plugin else command)
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        is_plugin = ctx.info_name == KUBECTL_PLUGIN
+        return super().parse_args(ctx, move_kubectl_flags_after_command(args) if is_plugin else args)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

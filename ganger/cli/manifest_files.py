@@ -5,6 +5,7 @@ import sys
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from decimal import Decimal
 from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
@@ -197,5 +198,17 @@ def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Docume
         for saved_object in file.objects():
             for value in saved_object.manifests():
                 yield Document(
-                    value=value, source=file.name, index=saved_object.part.index, line=saved_object.part.line
+                    value=_with_whole_numbers(value),
+                    source=file.name,
+                    index=saved_object.part.index,
+                    line=saved_object.part.line,
                 )
+
+
+def _with_whole_numbers(value: Any) -> Any:
+    """Return `value` with 2 in place of 2.0, as kubectl sends it. An API server would refuse 2.0."""
+    if isinstance(value, dict):
+        return {key: _with_whole_numbers(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_with_whole_numbers(item) for item in value]
+    return int(value) if isinstance(value, Decimal) and value == int(value) else value

@@ -12,7 +12,7 @@ from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
 from ganger.cli.moments import STORE_MOMENT_PATTERN, MomentParam
-from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
+from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings, is_store_file
 from ganger.domain.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.domain.kube.kinds import KINDS
 from ganger.sources.api_server.overrides import NO_OVERRIDES
@@ -218,7 +218,10 @@ def _reject_file_arguments(words: Iterable[str], option: str) -> None:
 
 
 def _use_cluster_instead_of_store(cluster: ObservedCluster, server: object) -> None:
-    """Make the current command read `cluster` instead of the store. Reject conflicting options."""
+    """Make the current command read `cluster` instead of the store. Reject conflicting options.
+
+    If its file is a store, the command opens that store.
+    """
     context = click.get_current_context()
     if server is not None:
         raise click.UsageError("give either --server or a cluster to read, not both", context)
@@ -226,7 +229,10 @@ def _use_cluster_instead_of_store(cluster: ObservedCluster, server: object) -> N
         raise click.UsageError("give either --from or --context, not both", context)
     if cluster.files and cluster.overrides != NO_OVERRIDES:
         raise click.UsageError("kubectl's flags are for a running cluster, not for a file", context)
-    context.obj = replace(_settings_of(context), observed=cluster)
+    if is_store_file(cluster.files):
+        context.obj = replace(_settings_of(context), store=str(cluster.files[0]), observed=None)
+    else:
+        context.obj = replace(_settings_of(context), observed=cluster)
 
 
 def _set_observed_namespace(namespace: str) -> None:

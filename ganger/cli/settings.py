@@ -1,5 +1,7 @@
 """The global options."""
 
+import os
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"
 DEFAULT_NAMESPACE = "default"
+_SQLITE_HEADER = b"SQLite format 3\0"
 
 
 @dataclass(frozen=True)
@@ -47,6 +50,14 @@ class Settings:
     def overrides(self) -> Overrides:
         """The kubeconfig entries that the flags of `kubectl ganger` override."""
         return NO_OVERRIDES if self.observed is None else self.observed.overrides
+
+
+def is_store_file(files: Sequence[Path]) -> bool:
+    """Return whether `files` is a single SQLite file. A pipe is not looked at: it can be read only once."""
+    if len(files) != 1 or not (os.access(files[0], os.R_OK) and files[0].is_file()):
+        return False
+    with files[0].open("rb") as file:
+        return file.read(len(_SQLITE_HEADER)) == _SQLITE_HEADER
 
 
 pass_settings = click.make_pass_decorator(Settings)

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from ganger.plan.load import Load, load_of_trace
+from ganger.plan.load import CannotPlan, Load, load_of_trace
 from ganger.simulate.traces import read_trace
 from ganger.store.files.compression import open_archive
 
@@ -27,4 +27,6 @@ def read_load_from_file(path: Path, declarations: "Sequence[JobKind]" = ()) -> t
 
             return read_load_from_dump(path, declarations), ()
     trace = read_trace(path)
+    if not trace.jobs:
+        raise CannotPlan("; ".join((f"{path} has no jobs", *trace.notes)))
     return load_of_trace(trace), trace.notes

@@ -194,7 +194,7 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
     tally = GpuTally()
     for (number, _), runs in records.items():
         for count, row in enumerate(runs.values(), 1):
-            name = f"job-{_to_dns_label(number)}" + (f"-run-{count}" if count > 1 else "")
+            name = f"job-{to_dns_label(number)}" + (f"-run-{count}" if count > 1 else "")
             job = _parse_job(name, row, latest, tally)
             jobs[name] = _merge_heterogeneous_component(jobs[name], job) if name in jobs else job
     notes += (f"{table.path}: {each}" for each in tally.gpu_count_caveats())
@@ -291,7 +291,7 @@ def _parse_job(name: str, row: TraceRow, latest: Seconds, tally: GpuTally) -> Tr
     pods = count + sum(more for more, _ in others)
     has_limit = not row.fields.get("timelimit", "").endswith(_CUT_MARK)  # such as `Partition+`
     limit_s = (has_limit and _parse_duration(row, "timelimit")) or 60 * (row.parse_int("timelimitraw") or 0)
-    team = _to_dns_label(row.fields.get("account", ""))
+    team = to_dns_label(row.fields.get("account", ""))
     return TraceJob(
         name=name,
         submit_s=min(came, start),
@@ -385,6 +385,6 @@ def _merge_heterogeneous_component(job: TraceJob, component: TraceJob) -> TraceJ
 
 
 @lru_cache(maxsize=1024)
-def _to_dns_label(text: str) -> str:
+def to_dns_label(text: str) -> str:
     """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`."""
     return "-".join(re.findall("[a-z0-9]+", text.lower()))[:63].rstrip("-")

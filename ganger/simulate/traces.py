@@ -179,6 +179,7 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
     jobs: list[TraceJob] = []
     has_dates, all_s, fractions = False, 0.0, 0
     fractional: TraceRow | None = None
+    teams: dict[str, set[str]] = {}
     for row in table.rows(_JOB_COLUMNS):
         # A job can be called "sum", too. But it has a time, and does not run as long as all others together.
         if _is_totals_row(row, "job") and (
@@ -188,6 +189,7 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
             notes.append(f"{row.file_and_line}: a row of totals is left out")
             continue
         jobs.append(_parse_job(row, divided=divided, has_models=has_models))
+        teams.setdefault(jobs[-1].namespace, set()).add(row.fields.get("namespace") or NAMESPACE)
         all_s += jobs[-1].duration_s or 0
         fractions += row.has_fraction("gpu")
         fractional = fractional or (row if row.has_fraction("duration_s") else None)
@@ -197,6 +199,11 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
             raise row.field_error(
                 "submit_s", f"must be {'a date' if has_dates else 'seconds'}, as in the rows above"
             )
+    notes += (
+        f"{table.path}: {', '.join(map(repr, sorted(names)))} count as one namespace, {namespace}"
+        for namespace, names in teams.items()
+        if len(names) > 1
+    )
     unknown = sum(job.wait_s is None and job.duration_s is not None for job in jobs)
     if unknown and any(job.wait_s is not None for job in jobs):
         notes.append(
@@ -238,9 +245,8 @@ def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:
     if submit_s is None:
         raise row.field_error("submit_s", "must not be empty")
     namespace = row.fields.get("namespace") or NAMESPACE
-    if dns_label_errors(namespace):
-        rule = "must be at most 63 lower-case letters, digits and '-', and must not begin or end with '-'"
-        raise row.field_error("namespace", rule)
+    if dns_label_errors(namespace) and not (namespace := sacct.to_dns_label(namespace)):
+        raise row.field_error("namespace", "must have a letter from a to z, or a digit")
     limit_s = row.parse_seconds("limit_s")
     if limit_s is not None and not 0 < limit_s <= MAX_DEADLINE_S:
         raise row.field_error("limit_s", f"must be a whole number from 1 to {MAX_DEADLINE_S}")

@@ -206,3 +206,24 @@ def test_commands_on_files_and_stores_do_not_import_urllib3(
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, check=True, text=True)
     assert done.stdout.splitlines()[-1] == "False False"
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        "-n team --as jane",
+        "-nqueue --context=prod --as=jane",
+        "--namespace get --cluster bare --insecure-skip-tls-verify --as jane",
+    ],
+)
+def test_flags_before_the_command_ask_the_same_as_after_it(
+    plugin: Plugin, cluster: ScriptedApiServer, flags: str
+) -> None:
+    before, after = plugin(f"{flags} get pods"), plugin(f"get pods {flags}")
+    assert (before.code, before.out, before.err.splitlines()[-1:]) == (
+        0,
+        after.out,
+        after.err.splitlines()[-1:],
+    )
+    assert {request.headers["impersonate-user"] for request in cluster.requests} == {"jane"}
+    assert plugin(f"{flags} --help").out == plugin("--help").out

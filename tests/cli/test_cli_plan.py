@@ -241,3 +241,8 @@ def test_a_load_that_is_too_large_for_the_memory_is_refused(ganger, folder, monk
     (folder / "jobs.csv").write_text("job,submit_s,duration_s,gpu\na,0,9,1\n")
     error = ganger.error("plan", "jobs.csv", "--node", "gpu=8", "--nodes", "1", "--workers", "1")
     assert "a run with 1 nodes and 1 Pods at once needs at least" in error
+
+
+def test_plan_names_a_table_that_has_no_jobs(ganger, folder):
+    (folder / "none.csv").write_text("job,submit_s,duration_s,gpu\n")
+    assert "none.csv has no jobs" in ganger.error("plan", "none.csv", "--node", "gpu=8", "--nodes", "1")

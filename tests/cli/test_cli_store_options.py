@@ -1,5 +1,6 @@
 """`--store` and `--cluster` mean the same before and after a command."""
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -126,3 +127,13 @@ def test_ui_on_a_store_rejects_unknown_cluster_and_namespace_flag(
 ) -> None:
     assert "cluster 'lab' does not exist" in ganger.error("ui", "--cluster", "lab")
     assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")
+
+
+def test_a_store_after_f_is_opened_as_a_store(ganger: Ganger, folder: Path, tmp_path: Path) -> None:
+    (folder / "pod.json").write_text(json.dumps(pod("kept")))
+    assert ganger("apply", "-f", "pod.json", "--store", "s.db", "--cluster", "lab").code == 0
+    assert ganger("get", "pods", "-o", "name", "-f", "s.db", "--cluster", "lab").out == "pod/kept\n"
+    words = "--no-browser", "-f", str(folder / "s.db"), "--cluster", "lab"
+    with running_ui(tmp_path, *words) as process, client_of(process) as client:
+        assert client.get(f"{PODS}/kept").is_success
+        assert stop(process) == 0

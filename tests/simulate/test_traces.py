@@ -146,8 +146,8 @@ def test_jobs_come_in_the_order_of_submission_then_name(tmp_path: Path) -> None:
             id="no time at all",
         ),
         pytest.param(
-            {"jobs": f"{JOBS},namespace", "job": "a,0,1,1,1,,,,,,Team_A"},
-            "line 2: namespace: 'Team_A': must be at most 63 lower-case letters",
+            {"jobs": f"{JOBS},namespace", "job": "a,0,1,1,1,,,,,,???"},
+            "line 2: namespace: '???': must have a letter from a to z, or a digit",
             id="no namespace",
         ),
         pytest.param({"job": "a,0"}, "line 2: has 2 fields, the header has 10", id="a short line"),
@@ -224,3 +224,12 @@ def test_ambiguous_number_or_duplicate_column_is_rejected(
 ) -> None:
     with pytest.raises(BadTrace, match=complaint):
         read_trace(write_trace(tmp_path, nodes, node=node))
+
+
+def test_team_names_become_namespaces_and_a_note_names_those_that_merge(tmp_path: Path) -> None:
+    rows = (f"j{at},{at},1,1,1,,,,,,{team}" for at, team in enumerate(("ML Speech", "ml_speech", "a--b")))
+    trace = read_trace(write_trace(tmp_path, jobs=f"{JOBS},namespace", job="\n".join(rows)))
+    assert [job.namespace for job in trace.jobs] == ["ml-speech", "ml-speech", "a--b"]
+    assert trace.notes == (
+        f"{tmp_path}/jobs.csv: 'ML Speech', 'ml_speech' count as one namespace, ml-speech",
+    )

@@ -13,7 +13,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from ganger.cli.settings import ObservedCluster, Settings
+from ganger.cli.settings import ObservedCluster, Settings, is_store_file
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
@@ -105,7 +105,7 @@ def _reject_source_conflict(
         problem = "give only one of --store, --server, --context and -f"
     elif context.obj.overrides != NO_OVERRIDES:
         problem = "kubectl's flags are not for a store; for its clusters, put --cluster before the command"
-    elif reads_cluster:
+    elif reads_cluster and not is_store_file(options.get("sources", ())):
         problem = "--cluster names a cluster of a store here: give kubectl's flags to `kubectl ganger`"
     else:
         return
@@ -169,6 +169,27 @@ def add_kubectl_flags(command: click.Command) -> click.Command:
 def is_kubectl_plugin_flag(option: str, command: click.Command) -> bool:
     added = add_kubectl_flags(command).params[len(command.params) :]
     return any(option in flag.opts for flag in added)
+
+
+def move_kubectl_flags_after_command(words: Sequence[str]) -> list[str]:
+    """Move the flags of kubectl that stand before the command to directly after it.
+
+    `--cluster` names a cluster of the store there, unless another flag chooses a running cluster instead.
+    """
+    connection = {"--context", "--kubeconfig", *(each.opts[0] for each in _KUBECTL_FLAGS)} - {"--cluster"}
+    known = {"-n", "--namespace", "--store", "--cluster", *connection}
+    leading: list[tuple[str, Sequence[str]]] = []
+    while words and (flag := "-n" if words[0].startswith("-n") else words[0].partition("=")[0]) in known:
+        length = 2 if words[0] == flag != _INSECURE_FLAG else 1
+        leading.append((flag, words[:length]))
+        words = words[length:]
+    is_live = any(flag in connection for flag, _ in leading) and _WITH_STORE_AND_CONTEXT.isdisjoint(words[:1])
+    staying = ("--store",) if is_live else ("--store", "--cluster")
+    before = [word for flag, given in leading if flag in staying for word in given]
+    after = [word for flag, given in leading if flag not in staying for word in given]
+    if not words or words[0] in ("-h", "--help", "--version"):
+        return [*before, *words]
+    return [*before, words[0], *after, *words[1:]]
 
 
 def normalize_boolean_flags(words: Iterable[str]) -> list[str]:

@@ -33,7 +33,7 @@ class ClusterEntry(msgspec.Struct, frozen=True, rename="kebab"):
 
 
 class EnvVariable(msgspec.Struct, frozen=True):
-    name: str
+    name: str = ""
     value: str = ""
 
 
@@ -42,7 +42,7 @@ class ExecEntry(msgspec.Struct, frozen=True, rename="camel", kw_only=True):
 
     api_version: str | None = None
     args: list[str] | None = None
-    command: str
+    command: str = ""
     env: list[EnvVariable] | None = None
     install_hint: str | None = None
     interactive_mode: str | None = None
@@ -93,17 +93,17 @@ class ClusterAccess(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _NamedCluster(msgspec.Struct, frozen=True):
-    name: str
+    name: str = ""
     cluster: ClusterEntry | None = None
 
 
 class _NamedContext(msgspec.Struct, frozen=True):
-    name: str
+    name: str = ""
     context: ContextEntry | None = None
 
 
 class _NamedUser(msgspec.Struct, frozen=True):
-    name: str
+    name: str = ""
     user: UserEntry | None = None
 
 
@@ -159,16 +159,20 @@ def load_context(
     chosen = ContextEntry(
         overrides.cluster or chosen.cluster, chosen.namespace, overrides.user or chosen.user
     )
-    cluster = clusters.get(chosen.cluster)
+    cluster = clusters.get(chosen.cluster) if chosen.cluster else None
     if cluster is None or not cluster.server:
         raise BadKubeconfig(f"context {current!r} in {where}: its cluster {chosen.cluster!r} has no server")
     if chosen.user and chosen.user not in users:
         raise BadKubeconfig(f"context {current!r} in {where}: there is no user {chosen.user!r}")
+    user = users[chosen.user] if chosen.user else UserEntry()
+    if user.exec and not (user.exec.command and all(each.name for each in user.exec.env or ())):
+        missing = "the name of a variable in exec.env" if user.exec.command else "exec.command"
+        raise BadKubeconfig(f"user {chosen.user!r} in {where}: {missing} must not be empty")
     return ClusterAccess(
         cluster=cluster,
         name=current or chosen.cluster,
         namespace=chosen.namespace or DEFAULT_NAMESPACE,
-        user=users.get(chosen.user, UserEntry()),
+        user=user,
         user_name=chosen.user,
     )
 
@@ -230,12 +234,22 @@ def _append_available_contexts(problem: str, contexts: Mapping[str, ContextEntry
 def _parse_kubeconfig(path: Path) -> _Kubeconfig:
     try:
         documents = read_documents(as_utf8(path.read_bytes()), str(path))
-        return msgspec.convert(documents[0].value if documents else {}, _Kubeconfig)
+        return msgspec.convert(_without_nulls(documents[0].value) if documents else {}, _Kubeconfig)
     except OSError as error:
         raise BadKubeconfig(f"{path}: {error.strerror}") from error
     except (BadRequest, msgspec.ValidationError) as error:
         text = str(error).removeprefix(f"{path}: ")
         raise BadKubeconfig(f"{path}: this kubeconfig cannot be read: {text}") from error
+
+
+def _without_nulls(value: Any, field: str = "") -> Any:
+    """Read nulls as Go does: such a field is not set, and such an item of a list is empty."""
+    if isinstance(value, dict) and field != "extension":  # an extension is passed on as it is
+        return {key: _without_nulls(item, key) for key, item in value.items() if item is not None}
+    if isinstance(value, list):
+        empty: object = {} if field in ("clusters", "contexts", "env", "extensions", "users") else ""
+        return [empty if item is None else _without_nulls(item) for item in value]
+    return value
 
 
 EntryT = TypeVar("EntryT", ClusterEntry, UserEntry)

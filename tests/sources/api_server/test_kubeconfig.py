@@ -118,3 +118,21 @@ def test_in_cluster_config_uses_service_account_token_and_namespace(
     assert (access.cluster.server, access.namespace) == (server, "research")
     assert access.user.token_file == str(tmp_path / "token")
     assert in_cluster_access({}, tmp_path) is None
+
+
+def test_nulls_are_empty_values_as_kubectl_config_view_shows_them(tmp_path: Path) -> None:
+    login = {"command": "login", "args": [None], "env": [{"name": "PROFILE", "value": None}]}
+    file = _write(
+        tmp_path / "config",
+        clusters=[_cluster("c", "https://c"), {"name": None, "cluster": {"server": None}}],
+        contexts=[None, _context("dev", cluster="c", user="u"), _context("old", cluster="c", user="old")],
+        users=[
+            {"name": "u", "user": {"exec": login}},
+            {"name": "old", "user": {"exec": {"command": None, "env": [None]}}},
+        ],
+    )
+    plugin = load_context([file], "dev").user.exec
+    assert plugin is not None
+    assert (plugin.args, [each.value for each in plugin.env or ()]) == ([""], [""])
+    with pytest.raises(BadKubeconfig, match=r"user 'old' in .*: exec.command must not be empty"):
+        load_context([file], "old")
