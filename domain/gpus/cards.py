@@ -1,6 +1,6 @@
 """Determines the model of a node's GPUs, and what share of a physical card each of its resources is.
 
-Sources: the labels of NVIDIA's GPU Feature Discovery and of GKE, and AMD's device plugin.
+Sources: the labels of NVIDIA's GPU Feature Discovery and of GKE, and the device plugins of AMD and Intel.
 """
 
 import re
@@ -33,14 +33,18 @@ MODEL_LABELS: Final = (
 )
 """The first of these that a node has names its model."""
 
-_NVIDIA: Final = "nvidia.com/gpu"
+NVIDIA_GPU: Final = "nvidia.com/gpu"
 _GKE_PROFILE: Final = "cloud.google.com/gke-gpu-partition-size"
 _GKE_REPLICAS: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
 _MEMORY: Final = "nvidia.com/gpu.memory"
 _AMD_PARTITION: Final = "amd.com/gpu.compute-memory-partition"
+_INTEL: Final = ("gpu.intel.com/i915", "gpu.intel.com/xe")
+_INTEL_COUNT: Final = "gpu.intel.com/device.count"
+INTEL_COUNT_BY_ID: Final = re.compile(r"gpu\.intel\.com/device-id\.[0-9a-f]{4}-[0-9a-f]{4}\.count")
+"""The labels that count Intel's GPUs by PCI ID. Only those for data centers also have `device.count`."""
 SHARING_LABELS: Final = (
-    *(f"{_NVIDIA}.count", f"{_NVIDIA}.replicas", _MEMORY),
-    *(_GKE_PROFILE, _GKE_REPLICAS, _AMD_PARTITION),
+    *(f"{NVIDIA_GPU}.count", f"{NVIDIA_GPU}.replicas", _MEMORY),
+    *(_GKE_PROFILE, _GKE_REPLICAS, _AMD_PARTITION, _INTEL_COUNT),
 )
 """The usual labels that state how the cards of a node are divided."""
 
@@ -170,10 +174,8 @@ def _card_share_of_resource(
     if not is_gpu(resource, named):  # memory or cores, which a Pod requests beside a device
         return Share(0, known=False)
     plain = resource.removesuffix(".shared")
-    device, replicas = (
-        _card_share_of_device(plain, labels),
-        _time_slicing_replicas(plain, labels, offers.get(resource, 0)),
-    )
+    offered = sum(offers.get(name, 0) for name in (_INTEL if resource in _INTEL else (resource,)))
+    device, replicas = _card_share_of_device(plain, labels), _time_slicing_replicas(plain, labels, offered)
     is_known = device.known and (replicas > 1 or resource in named or not _VIRTUAL.search(resource))
     return Share(device.cards, device.units * replicas, is_known)
 
@@ -181,7 +183,7 @@ def _card_share_of_resource(
 def _card_share_of_device(resource: str, labels: Mapping[str, str]) -> Share:
     """Return the fraction of a GPU that one device is. Even `nvidia.com/gpu` may be only a partition."""
     model, name = gpu_model_of(labels), resource
-    if resource == _NVIDIA:
+    if resource == NVIDIA_GPU:
         name = labels.get(_GKE_PROFILE) or labels.get(_PRODUCT, "")
     elif resource == "amd.com/gpu":
         name = labels.get(_AMD_PARTITION, "")
@@ -194,6 +196,9 @@ def _time_slicing_replicas(resource: str, labels: Mapping[str, str], offered: in
     """Return how many Pods can share one device: from the replicas label, else units per device."""
     labelled = max(_int_label(labels, f"{resource}.replicas"), _int_label(labels, _GKE_REPLICAS))
     devices = _int_label(labels, f"{resource}.count")
+    if resource in _INTEL:  # the labels count the cards of both drivers
+        by_id = sum(_int_label(labels, key) for key in labels if INTEL_COUNT_BY_ID.fullmatch(key))
+        devices = max(by_id, _int_label(labels, _INTEL_COUNT))
     return max(labelled if labelled > 1 or not devices else -(-offered // devices), 1)
 
 

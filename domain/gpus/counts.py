@@ -21,6 +21,7 @@ from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.gpus.cards import (
     ANY_NODE,
     CARD,
+    NVIDIA_GPU,
     Cards,
     GpuNeed,
     Gpus,
@@ -32,11 +33,12 @@ from ganger.domain.gpus.cards import (
 from ganger.domain.gpus.fractions import (
     MEMORY,
     GpuFraction,
+    hami_share_of_card,
     is_kai_reservation_pod,
     parse_gpu_fraction,
     scheduler_allows_fractions,
 )
-from ganger.domain.kube.gpu_names import is_gpu
+from ganger.domain.kube.gpu_names import HAMI_RESOURCES, HAMI_SCHEDULER, is_gpu
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import Amount
 from ganger.domain.state.claims.gpu_claims import gpu_device_classes
@@ -233,7 +235,8 @@ class GpuCounts:
         fraction = fraction if fraction and scheduler_allows_fractions(spec) else None
         shape = spec.shape  # its images differ from job to job, as do the labels in `spec`
         asked = shape.requests, shape.node_selector, shape.required, shape.tolerations, bool(spec.entries)
-        key = asked, cards, fraction, is_admitted
+        is_hami = spec.scheduler == HAMI_SCHEDULER
+        key = asked, cards, fraction, is_admitted, is_hami
         if (gpus := self._plain.get(key)) is not None:
             return gpus
         named = self._configured_gpu_resources(spec)
@@ -246,9 +249,9 @@ class GpuCounts:
         if not (requests or fraction or spec.entries):
             gpus = NO_GPUS
         elif cards is None:
-            gpus = self._max_gpus_over_nodes(requests, fraction, need, named)
+            gpus = self._max_gpus_over_nodes(requests, fraction, need, named, is_hami=is_hami)
         else:
-            gpus = _convert_requests_to_gpus(cards, requests, fraction, need, named)
+            gpus = _convert_requests_to_gpus(cards, requests, fraction, need, named, is_hami=is_hami)
         if len(self._plain) >= _MAX_CACHED:
             self._plain.clear()
         self._plain[key] = gpus
@@ -269,6 +272,8 @@ class GpuCounts:
         fraction: GpuFraction | None,
         need: GpuNeed,
         named: tuple[str, ...] = (),
+        *,
+        is_hami: bool = False,
     ) -> PodGpus:
         kinds: Iterable[Cards] = ()
         if (fraction and not fraction.part) or not self._resources_with_varying_share().isdisjoint(
@@ -276,7 +281,7 @@ class GpuCounts:
         ):
             kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_meeting_gpu_need(need))
         counted = [
-            _convert_requests_to_gpus(cards, requests, fraction, need, named)
+            _convert_requests_to_gpus(cards, requests, fraction, need, named, is_hami=is_hami)
             for cards in kinds or (ANY_NODE,)
         ]
         return replace(max(counted, key=lambda each: each.own), model="")
@@ -412,8 +417,17 @@ def _convert_requests_to_gpus(
     fraction: GpuFraction | None,
     need: GpuNeed,
     named: tuple[str, ...],
+    *,
+    is_hami: bool,
 ) -> PodGpus:
     shares = [(name, cards.share_of_resource(name, named), amount) for name, amount in requests]
+    is_hami = is_hami or any(name in HAMI_RESOURCES for name, _ in requests)
+    if is_hami and (part := hami_share_of_card(dict(requests), cards)) is not None:
+        shares = [
+            (name, part if name == NVIDIA_GPU else share, amount)
+            for name, share, amount in shares
+            if name not in HAMI_RESOURCES
+        ]
     if fraction is not None:
         shares.append((MEMORY, fraction.share_of(cards), fraction.devices))
     own = sum(share.to_gpus(amount) for _, share, amount in shares)

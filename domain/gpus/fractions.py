@@ -1,6 +1,9 @@
-"""The parts of a GPU that KAI gives to Pods. They ask in annotations, and another Pod requests the card.
+"""The parts of a GPU that KAI and HAMi give to Pods.
 
-Source: KAI-Scheduler, pkg/common/constants and pkg/binder/binding/resourcereservation.
+KAI's Pods ask in annotations, and another Pod requests the card. HAMi's Pods request memory beside a device.
+
+Sources: KAI-Scheduler, pkg/common/constants and pkg/binder/binding/resourcereservation; HAMi,
+pkg/device/nvidia.
 """
 
 import re
@@ -10,7 +13,8 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.gpus.cards import CARD, Cards, Share
+from ganger.domain.gpus.cards import CARD, NVIDIA_GPU, Cards, Share
+from ganger.domain.kube.gpu_names import HAMI_RESOURCES
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import parse_int64
 from ganger.domain.state.objects import Pod, SchedulingSpec
@@ -56,6 +60,23 @@ def parse_gpu_fraction(annotations: Mapping[str, object] | None) -> GpuFraction 
     return found if found.part or found.memory_mib else None
 
 
+def hami_share_of_card(requests: Mapping[str, int], cards: Cards) -> Share | None:
+    """Return the part of a card that HAMi gives for each `nvidia.com/gpu`; None if the node does not tell.
+
+    It is the part of the memory, which is all of it by default. A Pod with all cores has the card alone.
+    HAMi reads each container, but `requests` are sums, so the part of several devices is a guess.
+    """
+    cores, mib, percent = (requests.get(name, 0) for name in HAMI_RESOURCES)
+    if NVIDIA_GPU not in requests or cards.share_of_resource(NVIDIA_GPU).units == 1:
+        return None
+    if cores >= 100 or not (mib or percent):
+        share = Share()
+    else:
+        share = GpuFraction(memory_mib=mib).share_of(cards) if mib else Share(min(percent, 100), 100)
+    is_exact = requests[NVIDIA_GPU] == 1 or not (mib or percent)
+    return Share(share.cards, share.units, is_exact) if share.known else None
+
+
 def scheduler_allows_fractions(spec: SchedulingSpec) -> bool:
     """Return True unless the Pod uses the default scheduler, which ignores KAI's GPU annotations."""
     return spec.scheduler != DEFAULT_SCHEDULER
@@ -71,5 +92,5 @@ def is_kai_reservation_pod(pod: Pod) -> bool:
 
 def has_kai_reservation_marks(key: str, labels: Iterable[tuple[str, object]]) -> bool:
     """Return True if this `namespace/name` and these labels are those of KAI's GPU reservation Pod."""
-    mark = GROUP_LABEL if "reservation/gpu-reservation-" in key else RESERVES_CARD
-    return any(name == mark for name, _ in labels)
+    marks = (GROUP_LABEL, "app") if "reservation/gpu-reservation-" in key else (RESERVES_CARD,)
+    return any(name in marks for name, _ in labels)

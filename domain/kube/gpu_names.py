@@ -11,6 +11,9 @@ from typing import Final
 
 from ganger.domain.kube.resources import Amount
 
+HAMI_SCHEDULER: Final = "hami-scheduler"
+HAMI_RESOURCES: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
+
 _PARTS: Final = "mem|memory|cores?|millicores|tiles|monitoring"
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Final
 
 from ganger.domain.gpus import fractions
-from ganger.domain.gpus.cards import MODEL_LABELS, SHARING_LABELS
+from ganger.domain.gpus.cards import INTEL_COUNT_BY_ID, MODEL_LABELS, SHARING_LABELS
 
 _PROFILE: Final = r"(?:[1-7]c\.)?[1-7]g\.[0-9]{1,3}gb(?:[.+](?:me|gfx|me\.all))?"
 _MIG_LABEL: Final = re.compile(rf"nvidia\.com/mig-{_PROFILE}\.(?:count|replicas|product)")
@@ -21,7 +21,7 @@ _ATTRIBUTES: Final = {"profile": re.compile(_PROFILE), "type": re.compile("gpu|m
 
 def is_gpu_label_key(key: str) -> bool:
     """Whether `key` is that of a label or an annotation which states a GPU model or a share."""
-    return key in _KEYS or (key.startswith("nvidia.com/mig-") and _MIG_LABEL.fullmatch(key) is not None)
+    return key in _KEYS or bool(_MIG_LABEL.fullmatch(key) or INTEL_COUNT_BY_ID.fullmatch(key))
 
 
 def redact_gpu_value(key: str, value: str, pseudonym: Callable[[str], str]) -> str:

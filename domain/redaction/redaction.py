@@ -18,6 +18,7 @@ from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
 from ganger.domain.gpus.fractions import RESERVES_CARD, has_kai_reservation_marks
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
+from ganger.domain.kube.gpu_names import HAMI_SCHEDULER
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
@@ -310,7 +311,7 @@ class Redactor:
         return name if name in SYSTEM_CLASSES else self.name(name)
 
     def _redact_scheduler_name(self, name: str) -> str:
-        return name if name == DEFAULT_SCHEDULER else self.name(name)
+        return name if name in (DEFAULT_SCHEDULER, HAMI_SCHEDULER) else self.name(name)
 
     def _redact_group_and_node(self, payload: Any) -> dict[str, Any]:
         placed = {field: getattr(payload, field) for field in ("group", "node")}

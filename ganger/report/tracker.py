@@ -41,7 +41,7 @@ from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 4
+FORMAT: Final = 5
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.

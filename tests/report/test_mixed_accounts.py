@@ -102,12 +102,13 @@ def test_gpu_hours_of_a_shared_claim_are_split_among_its_jobs(sqlite_store):
     assert [(each.name, each.gpu_hours) for each in record.report().groups] == [("a", 3), ("b", 1)]
 
 
-def test_kai_reservation_pod_counts_no_gpu_hours_only_in_kai_namespace(sqlite_store):
+@pytest.mark.parametrize("labels", [{"runai-gpu-group": "g"}, {"app": "kai-resource-reservation"}])
+def test_kai_reservation_pod_counts_no_gpu_hours_only_in_kai_namespace(sqlite_store, labels):
     def reserving(namespace):
         pod = thing(
             "Pod", "gpu-reservation-x", namespace=namespace, spec=TEMPLATE["spec"] | {"nodeName": "whole"}
         )
-        pod["metadata"] |= {"labels": {"runai-gpu-group": "g"}, "uid": namespace}
+        pod["metadata"] |= {"labels": labels, "uid": namespace}
         return pod
 
     record = Record(sqlite_store, _node(), reserving("kai-resource-reservation"), reserving("team")).after(1)
@@ -115,6 +116,28 @@ def test_kai_reservation_pod_counts_no_gpu_hours_only_in_kai_namespace(sqlite_st
         "kai-resource-reservation": 0,
         "team": 2,
     }
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "limits", "hours", "is_guess"),
+    [
+        pytest.param("hami-scheduler", {"mem-percentage": 100}, 1, False, id="all memory"),
+        pytest.param("renamed", {"mem-percentage": 30, "cores": 60}, 0.3, False, id="a percentage"),
+        pytest.param("hami-scheduler", {"mem": 4000, "mem-percentage": 90}, 0.25, False, id="MiB come first"),
+        pytest.param("hami-scheduler", {"mem": 4000, "cores": 100}, 1, False, id="all cores"),
+        pytest.param("hami-scheduler", {"": 2}, 2, False, id="all memory by default"),
+        pytest.param("hami-scheduler", {"": 2, "mem": 4000}, 0.5, True, id="perhaps several containers"),
+        pytest.param("default-scheduler", {}, 0.1, False, id="a time slice"),
+    ],
+)
+def test_pod_of_hami_counts_its_share_of_gpu_memory(sqlite_store, scheduler, limits, hours, is_guess):
+    node = _node(labels={f"{GPU}.count": "2", f"{GPU}.replicas": "1", f"{GPU}.memory": "16000"})
+    node["status"]["allocatable"][GPU] = "20"
+    limits = {GPU + suffix: str(amount) for suffix, amount in ({"": 1} | limits).items()}
+    pod = thing("Pod", "p", spec=spec_of(limits=limits, nodeName="whole", schedulerName=scheduler))
+    report = Record(sqlite_store, node, pod).after(1).report()
+    assert (report.gpu_hours.allocated, report.gpu_hours.allocatable) == pytest.approx((hours, 2))
+    assert bool(report.notes) == is_guess
 
 
 def test_gpus_count_as_time_slices_once_node_gets_the_replicas_label(sqlite_store):

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.kube.gpu_names import HAMI_RESOURCES
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selects_labels
@@ -32,7 +33,6 @@ _CLOUD_LABELS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|ama
 """The labels that a new node can get from its cloud, although its NodePool does not name them."""
 _CLUSTER_AUTOSCALER: Final = re.compile(r"cluster-autoscaler|ClusterAutoscaler")
 _KARPENTER: Final = re.compile(r"karpenter")
-_HAMI_RESOURCES: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
 
 
 class AutoscalerOutlook(NamedTuple):
@@ -104,7 +104,7 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
     """
     used = {name for _, name in scheduler_resource_pairs(state)}
     if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
-        used.update(_HAMI_RESOURCES)
+        used.update(HAMI_RESOURCES)
     unlisted = used.intersection(asked) - allocatable_resource_names(state)
     return sorted(
         name for name in unlisted if "/" in name and state.devices.class_for_extended_resource(name) is None

@@ -12,6 +12,7 @@ from support.objects import devices
 
 GPU = "nvidia.com/gpu"
 GKE = "cloud.google.com/gke-"
+INTEL = "gpu.intel.com/"
 
 
 @pytest.mark.parametrize(
@@ -50,6 +51,14 @@ def test_is_gpu_rejects_other_devices_and_gpu_memory_or_core_resources(name):
         ({f"{GPU}.replicas": "4"}, {GPU: 0, f"{GPU}.shared": 8}, 2, ""),
         ({f"{GPU}.count": "2"}, {GPU: 20}, 2, ""),
         ({f"{GPU}.count": "8", f"{GPU}.replicas": "0"}, {GPU: 7}, 7, ""),
+        ({f"{INTEL}device.count": "2"}, {f"{INTEL}i915": 20}, 2, ""),
+        ({f"{INTEL}device.count": "2"}, {f"{INTEL}xe": 1, GPU: 4}, 5, ""),
+        (
+            {f"{INTEL}device-id.0300-9a49.count": "1", f"{INTEL}device-id.0380-0bd5.count": "2"},
+            {f"{INTEL}i915": 5, f"{INTEL}xe": 10},
+            3,
+            "",
+        ),
         ({f"{GPU}.count": "many", f"{GPU}.replicas": "-4"}, {GPU: 4}, 4, ""),
         (
             {f"{GKE}accelerator": "a100", f"{GKE}gpu-partition-size": "1g.5gb"}

@@ -51,6 +51,8 @@ def test_redaction_preserves_gpu_counts_of_nodes_and_jobs(redacted, way):
         (GPU, {"cloud.google.com/gke-max-shared-clients-per-gpu": "4"}, 7),
         ("nvidia.com/mig-1g.5gb", {"nvidia.com/mig-1g.5gb.replicas": "2"}, 2),
         (GPU, {f"{GPU}.product": "secret-MIG-1g.5gb-SHARED", f"{GPU}.replicas": "4"}, 1),
+        ("gpu.intel.com/i915", {"gpu.intel.com/device.count": "2"}, 2),
+        ("gpu.intel.com/xe", {"gpu.intel.com/device-id.0300-9a49.count": "1"}, 1),
         ("amd.com/gpu", {"amd.com/gpu.compute-memory-partition": "qpx_nps4"}, 7),
         (
             GPU,
@@ -81,3 +83,12 @@ def test_gpu_reservation_pod_still_counts_no_gpus_after_redaction(redacted, name
     pod["metadata"]["labels"] = {"runai-gpu-group": "secret"}
     state = redacted(*node_objects("fraction"), pod).state
     assert [GpuCounts(state).of_pod(each) is NO_GPUS for each in state.pods.values()] == [is_free]
+
+
+@pytest.mark.parametrize(("limits", "gpus"), [({}, CARD), ({f"{GPU}mem-percentage": "25"}, CARD // 4)])
+def test_redaction_preserves_the_share_of_a_pod_of_hami(redacted, limits, gpus):
+    node = thing("Node", "secret", namespace="", status={"allocatable": {GPU: "10"}})
+    node["metadata"]["labels"] = {f"{GPU}.count": "1"}
+    pod = thing("Pod", "secret", spec=spec_of(limits={GPU: "1"} | limits, schedulerName="hami-scheduler"))
+    state = redacted(node, pod).state
+    assert [GpuCounts(state).of_pod(each).own for each in state.pods.values()] == [gpus]
