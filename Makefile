@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test pytest test-quick test-nodes lint format bench soak pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-quick test-nodes lint format bench soak docs pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -63,6 +63,9 @@ bench: .venv/dev ## measure; ONLY=fold measures one thing
 
 soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills MINUTES=60 ROUNDS=20 SEED=1
 	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
+
+docs: .venv/dev ## write the generated parts of the manual, and the outputs of its examples
+	$(VENV_PYTHON) -m pytest tests/manual --rewrite-golden $(ARGS)
 
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.pages.pictures

@@ -1,4 +1,4 @@
-"""The codes of the findings that are named outside their checks. docs/causes.md explains all codes."""
+"""The codes of the findings that are named outside their checks. docs/reference/causes.md has all codes."""
 
 from typing import Final
 

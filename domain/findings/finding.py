@@ -173,7 +173,7 @@ class Coded:
 
 
 class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
-    """One reason why a job has not started. Its stable `code` has an entry in docs/causes.md.
+    """One reason why a job has not started. Its stable `code` has an entry in docs/reference/causes.md.
 
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
     fact each. `objects` are the objects that it concerns, besides those in the clauses. `said` quotes a

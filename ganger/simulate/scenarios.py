@@ -496,7 +496,7 @@ def _condition_messages(shown: Mapping[str, Any] | None) -> str:
 
 # Compares the texts of conditions with those that were recorded from kube-scheduler 1.37.2.
 #
-# ganger writes a few of them differently on purpose. docs/compatibility.md has the reasons.
+# ganger writes a few of them differently on purpose. docs/reference/compatibility.md has the reasons.
 
 
 _ONE_PLACEMENT = "pod group is unschedulable, 0/1 placements are available, first placement status: "

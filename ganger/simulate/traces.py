@@ -1,6 +1,7 @@
 """Cluster traces: the nodes and jobs of real clusters.
 
-A trace is a folder with `nodes.csv` and `jobs.csv`, or the file of its jobs alone; docs/traces.md describes
+A trace is a folder with `nodes.csv` and `jobs.csv`, or the file of its jobs alone.
+docs/reference/traces.md describes
 the columns. An empty field means unknown, never zero.
 """
 

@@ -77,7 +77,7 @@ LIBPQ_DEFAULTS: Final = {
     "keepalives_count": "3",
     "tcp_user_timeout": "15000",
 }
-"""For libpq: how soon a lost server is noticed. docs/storage.md explains the values."""
+"""For libpq: how soon a lost server is noticed. docs/reference/storage.md explains the values."""
 
 SESSION_SETTINGS: Final = {
     "idle_in_transaction_session_timeout": "10s",

@@ -2,7 +2,7 @@
 
 The first line is a header. Each event has a line `{"hash":"…","event":…}`, in which the event is its
 canonical line byte for byte. A window of a log has start lines `{"hash":"…","start":…}` before its events.
-`docs/log-format.md` describes the format.
+`docs/reference/log-format.md` describes the format.
 """
 
 import contextlib

@@ -5,7 +5,7 @@ A backup is JSON lines, compressed with zstd:
 - a header: `format` (`ganger-backup`), `version`, and the numbers of `clusters` and of `events`;
 - for each cluster, a line with its `name`, the `epoch` of its lease, `origin` if it is a fork, the number of
   its `keys`, and in `recorder` what a recorder needs to resume;
-- then its log, as a `ganger-log` file (docs/log-format.md);
+- then its log, as a `ganger-log` file (docs/reference/log-format.md);
 - then a line for each idempotency key: `key`, the positions `first` and `last` of its batch, and the `digest`
   of what was asked;
 - at the end, the `sha256` of all lines before it.

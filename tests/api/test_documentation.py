@@ -13,7 +13,7 @@ from support.objects.build import node, pod
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, NODES, PODS, Api
 
-PAGE = (REPO / "docs" / "api.md").read_text(encoding="utf-8")
+PAGE = (REPO / "docs/reference/api.md").read_text(encoding="utf-8")
 
 
 def test_api_docs_mention_only_routes_that_exist(api: Api) -> None:

@@ -17,7 +17,7 @@ from support.objects.build import Manifest, group, node, pod
 from support.running.advising import Advising, refused
 from support.running.observed import added, as_listed
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "disagreements.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/disagreements.md"
 NO_CPU = "0/3 nodes are available: 3 Insufficient cpu."
 ZONES = {"n1": "a", "n2": "a", "n3": "b"}
 CLUSTER = [

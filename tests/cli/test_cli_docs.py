@@ -1,4 +1,4 @@
-"""docs/cli.md and the help name the commands and options that there are."""
+"""docs/reference/commands.md and the help name the commands and options that there are."""
 
 import re
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ import pytest
 from ganger.cli.main import COMMANDS, ganger
 from support.commands.cli_world import Ganger
 
-TEXT = (Path(__file__).resolve().parents[2] / "docs" / "cli.md").read_text(encoding="utf-8")
+TEXT = (Path(__file__).resolve().parents[2] / "docs/reference/commands.md").read_text(encoding="utf-8")
 GENERAL, *SECTIONS = re.split(r"^### `ganger ([a-z -]+)`$", TEXT, flags=re.MULTILINE)
 DOCUMENTED = dict(zip(SECTIONS[::2], SECTIONS[1::2], strict=True))
 SHARED = re.findall(r"^\| (`-.*?) \| .* \| ([a-z, -]+) \|$", GENERAL.partition("## Shared")[2], re.MULTILINE)

@@ -1,4 +1,4 @@
-"""What docs/reliability.md promises, with real servers; `make soak` does more of it, for longer."""
+"""What docs/reference/reliability.md promises, with real servers; `make soak` does more of it, for longer."""
 
 from collections.abc import Iterator
 from pathlib import Path

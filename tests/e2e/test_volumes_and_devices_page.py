@@ -1,4 +1,4 @@
-"""The example of docs/volumes-and-devices.md ends as the page says."""
+"""The example of docs/reference/volumes-and-devices.md ends as the page says."""
 
 import re
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 from support.commands.walkthrough import not_printed, run_page
 from support.paths import REPO
 
-PAGE = REPO / "docs" / "volumes-and-devices.md"
+PAGE = REPO / "docs/reference/volumes-and-devices.md"
 
 
 def test_the_gang_waits_until_the_notebook_is_deleted(tmp_path: Path) -> None:

@@ -207,7 +207,9 @@ def test_the_import_of_ganger_imports_nothing_else():
 
 
 def test_each_public_name_is_importable_typed_and_in_stability_docs():
-    promised = (REPO / "docs/stability.md").read_text().partition("| `ganger` |")[2].partition("\n")[0]
+    promised = (
+        (REPO / "docs/reference/stability.md").read_text().partition("| `ganger` |")[2].partition("\n")[0]
+    )
     typed = Path(library.__file__).read_text()
     for name in library._MODULES:
         assert getattr(library, name).__name__ == name

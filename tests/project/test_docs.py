@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-import msgspec
 import pytest
 import yaml
 
@@ -12,26 +11,8 @@ from ganger.domain.admission.admit import IGNORED_IN_POD_SPEC
 from ganger.domain.admission.api_types.structs import fields_of
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import KINDS
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import (
-    AddedScore,
-    CurvePoint,
-    DefaultConstraint,
-    Profile,
-    ScoredResource,
     Weights,
-)
-from ganger.domain.log.events import (
-    PAYLOADS,
-    GroupFinding,
-    HeldRoom,
-    NodeReason,
-    PlacementFinding,
-    PodTimes,
-    PreemptionFinding,
-    ResourceFinding,
-    ShapeFinding,
-    Wait,
 )
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
@@ -40,44 +21,10 @@ from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO
 
 DOCS = REPO / "docs"
-_ROW = re.compile(r"^\| `(\w+)` \| ([^|]*) \|", re.MULTILINE)
-
-
-def _documented_events() -> dict[str, list[str]]:
-    text = (DOCS / "events.md").read_text(encoding="utf-8")
-    (kinds,) = re.findall(r"KIND is one of ([^.]+)\.", text)
-    return {
-        name.replace("KIND", kind.strip()): re.findall(r"`(\w+)`", fields)
-        for name, fields in _ROW.findall(text)
-        for kind in kinds.split(",")
-    }
-
-
-_PARTS: dict[str, type[msgspec.Struct]] = {
-    part.__name__: part
-    for part in (
-        GroupFinding,
-        PlacementFinding,
-        HeldRoom,
-        PreemptionFinding,
-        ShapeFinding,
-        NodeReason,
-        ResourceFinding,
-        GpuPolicy,
-        PodTimes,
-        Wait,
-        Profile,
-        Weights,
-        AddedScore,
-        ScoredResource,
-        CurvePoint,
-        DefaultConstraint,
-    )
-}
 
 
 def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None:
-    assert "](../deploy/cli-role.yaml)" in (DOCS / "cli.md").read_text(encoding="utf-8")
+    assert "](../deploy/cli-role.yaml)" in (DOCS / "reference/commands.md").read_text(encoding="utf-8")
     rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
     lease = rules.pop()
     assert (lease["resources"], lease["resourceNames"], lease["verbs"]) == (["leases"], ["ganger"], ["get"])
@@ -120,18 +67,8 @@ def test_no_docs_page_installs_ganger_from_a_package_index() -> None:
     assert [page.name for page in pages if install.search(page.read_text(encoding="utf-8"))] == []
 
 
-def test_the_docs_list_every_event() -> None:
-    assert set(_documented_events()) == {*PAYLOADS, *_PARTS}
-
-
-@pytest.mark.parametrize("name", [*PAYLOADS, *_PARTS])
-def test_the_docs_list_every_field_of_an_event(name: str) -> None:
-    fields = ({**PAYLOADS, **_PARTS})[name].__struct_encode_fields__
-    assert _documented_events()[name] == list(fields)
-
-
 def test_documented_filter_plugins_and_score_weights_match_the_code() -> None:
-    text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
+    text = (DOCS / "reference/compatibility.md").read_text(encoding="utf-8")
     table = text.partition("## Configuration")[2].partition("\n## ")[0]
     rows = re.findall(r"^\| ([\w, ]+) \| ([^|]+) \| ([^|]+) \|", table, flags=re.MULTILINE)
     told = {name: (on, weight) for names, on, weight, *_ in rows for name in names.split(", ")}
@@ -142,7 +79,7 @@ def test_documented_filter_plugins_and_score_weights_match_the_code() -> None:
 
 
 def test_documented_postgresql_connection_settings_match_the_code() -> None:
-    text = (DOCS / "storage.md").read_text(encoding="utf-8")
+    text = (DOCS / "reference/storage.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", text, flags=re.MULTILINE))
     name = LIBPQ_DEFAULTS["fallback_application_name"]
     assert rows | {"fallback_application_name": name} == LIBPQ_DEFAULTS | SESSION_SETTINGS
@@ -152,7 +89,7 @@ def test_documented_postgresql_connection_settings_match_the_code() -> None:
 
 def _compatibility_sections() -> dict[str, str]:
     """The parts of compatibility.md, by their headings."""
-    text = (DOCS / "compatibility.md").read_text(encoding="utf-8")
+    text = (DOCS / "reference/compatibility.md").read_text(encoding="utf-8")
     _, *parts = re.split(r"^##+ (.*)$", text, flags=re.MULTILINE)
     return dict(zip(parts[::2], parts[1::2], strict=True))
 
@@ -224,7 +161,7 @@ def test_every_compatibility_table_row_has_an_allowed_status_word() -> None:
 
 
 def test_each_reliability_promise_cites_existing_tests_and_soak_scenarios() -> None:
-    page = (DOCS / "reliability.md").read_text(encoding="utf-8")
+    page = (DOCS / "reference/reliability.md").read_text(encoding="utf-8")
     rows = [line.split(" | ") for line in page.splitlines() if line.startswith("| ") and "tests/" in line]
     assert len(rows) > 5
     for promise, tests, soak in rows:

@@ -1,4 +1,4 @@
-"""The two promises of docs/stability.md, held against what each release offered, wrote and answered."""
+"""The two promises of docs/reference/stability.md, held against the programs and data of each release."""
 
 import gzip
 import json
@@ -38,7 +38,7 @@ RELEASES = sorted(path.parent.name for path in HERE.glob("*/surface.txt"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
 MOVED = {"store.engine:open_store": "ganger.store.engine:open_store"}
-"""Names that cannot be forwarded. docs/stability.md has the upgrade step."""
+"""Names that cannot be forwarded. docs/reference/stability.md has the upgrade step."""
 
 NEVER_SERVED = re.compile(
     r".*/whatif .*\.evicted\[\]\.(attemptPosition|because|by|message|position|preemption)\b"
@@ -196,7 +196,7 @@ def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store)
 
 @each_release
 def test_no_released_python_name_or_argument_is_removed(release):
-    page = (REPO / "docs" / "stability.md").read_text()
+    page = (REPO / "docs/reference/stability.md").read_text()
     for name, then in json.loads((HERE / release / "python.json").read_text()).items():
         with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
             now = surface.arguments(resolve_name(MOVED.get(name, name)))

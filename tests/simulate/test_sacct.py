@@ -75,7 +75,7 @@ def test_alternative_sacct_columns_supply_duration_nodes_and_requests(tmp_path, 
 def test_missing_columns_error_shows_the_documented_sacct_command(tmp_path, header):
     with pytest.raises(BadTrace, match=f"log, line 1: .*`{SACCT_COMMAND}`"):
         read(tmp_path, header)
-    assert SACCT_COMMAND in (REPO / "docs" / "traces.md").read_text()
+    assert SACCT_COMMAND in (REPO / "docs/reference/traces.md").read_text()
 
 
 TRES = "cpu=8,gres/gpu=4,mem=64G,node=1"

@@ -1,4 +1,4 @@
-"""Checks an exported log against docs/log-format.md and docs/events.md, and against what was acknowledged.
+"""Checks an exported log against the documented format and events, and against what was acknowledged.
 
 Nothing of ganger is used here, so that a defect cannot hide behind itself.
 """

@@ -25,7 +25,7 @@ STARTED = [*MADE, [bound("a", "u1"), bound("b", "u2")]]
 
 
 def export(batches: list[list[tuple[str, Payload]]], *, time_step: int = 1) -> list[bytes]:
-    """A log as docs/log-format.md describes it."""
+    """A log as docs/reference/log-format.md describes it."""
     lines, chain, position = [], bytes(32), 0
     for batch in batches:
         first = position + 1

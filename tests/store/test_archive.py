@@ -264,7 +264,7 @@ def test_a_file_that_windows_saved_has_the_same_events(archive, tmp_path, encodi
 
 def test_the_published_verifier_checks_a_real_export(archive: bytes, log: EventLog, tmp_path: Path) -> None:
     """The program in the description of the format, which knows nothing of ours."""
-    page = (ROOT / "docs" / "log-format.md").read_text()
+    page = (ROOT / "docs/reference/log-format.md").read_text()
     (program,) = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
     verifier = tmp_path / "verify.py"
     verifier.write_text(program)

@@ -52,7 +52,7 @@ def test_why_names_expected_cause_for_each_public_problem_report(folder, tmp_pat
 
 
 def test_causes_doc_lists_each_finding_code_under_its_stage():
-    page = (REPO / "docs" / "causes.md").read_text()
+    page = (REPO / "docs/reference/causes.md").read_text()
     sections = {part.partition("\n")[0].lower(): part for part in page.split("\n## ")}
     for stage in Stage:
         documented = re.findall(r"^### `(.+)`$", sections[stage], re.MULTILINE)

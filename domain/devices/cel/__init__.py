@@ -2,7 +2,7 @@
 
 Start with `selector.py`. A text goes through `lexer`, `parser`, `checker` and `compiler`.
 
-docs/compatibility.md has the main differences from Kubernetes. These are the corner cases:
+docs/reference/compatibility.md has the main differences from Kubernetes. These are the corner cases:
 
 - A few type errors, such as `[].max() == "a"`, appear only at run time. Some errors have other words, and
   only the first syntax error or ten type errors are shown. Feature gates are ignored.

@@ -1,1 +1,4 @@
-"""Reads objects from files as people save them. `reader.py` is the entry; docs/files.md has the rules."""
+"""Reads objects from files as people save them. `reader.py` is the entry.
+
+docs/reference/files.md has the rules.
+"""

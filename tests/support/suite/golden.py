@@ -47,3 +47,15 @@ def golden_block(request: pytest.FixtureRequest) -> GoldenBlock:
             assert block[0] == wanted
 
     return check
+
+
+@pytest.fixture
+def golden_page(request):
+    """Compares a text with a whole page of the manual, or writes that page."""
+
+    def check(path, text):
+        if request.config.getoption("--rewrite-golden"):
+            path.write_text(text, encoding="utf-8")
+        assert path.read_text(encoding="utf-8") == text, f"{path.name} is stale: run `make docs`"
+
+    return check

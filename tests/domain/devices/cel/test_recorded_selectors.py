@@ -32,7 +32,8 @@ def test_selector_results_and_error_messages_match_kubernetes(case: dict[str, An
 def test_each_cel_function_returns_the_result_recorded_from_kubernetes() -> None:
     """Rows of an expression and its recorded answer for the first device.
 
-    They guard against regressions: expressions with a known difference (docs/compatibility.md) are left out.
+    They guard against regressions: expressions with a known difference (docs/reference/compatibility.md)
+    are left out.
     A row that looks up a key in `{"-": true}` shows a computed value in the text of its error.
     """
     rows = map(json.loads, Path(__file__).with_name("functions.jsonl").read_text().splitlines())
