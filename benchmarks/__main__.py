@@ -39,7 +39,7 @@ MODULES = {
     "policies": ("P84",),
     "plan_error": ("P85",),
     "plan_queues": ("P92",),
-    "backlog_plan": ("P110", "P111", "P112"),
+    "backlog_plan": ("P111", "P112"),
     "metrics": ("P71", "P72", "P73"),
     "backlog_answers": ("P103", "P104", "P105"),
 }

@@ -16,21 +16,17 @@ from benchmarks.harness import THE_COST, Row
 from benchmarks.indexed_jobs import GPUS_A_NODE, NODES, ROOM, job_of_pod, pod_of_job
 from benchmarks.kueue_sweep import TEAM, write_sweep
 from benchmarks.listed_pods import CREATED, RUNNING, listed_node
-from benchmarks.reference_commit import COMMIT, TODAY, importing_from, reference_source
 from benchmarks.startup import GANGER, usage_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, pod
+from support.paths import REPO
 
 RUNS: Final = 3
+FEW: Final = 250
 AT_THE_SCHEDULER: Final = 1_000
 IN_KUEUE: Final = 1_200
 
 _DAY_S: Final = 86_400
-_SCRAPE: Final = (
-    f"import ganger; sys.path[0] = {str(TODAY)!r}; "
-    "from benchmarks.full_scrape import print_scrape; print_scrape('objects.json')"
-)
-"""Today's benchmark, with the `ganger` that is first in the path."""
 
 
 def measure() -> list[Row]:
@@ -39,29 +35,30 @@ def measure() -> list[Row]:
 
 
 def _scrape() -> Row:
-    with TemporaryDirectory() as folder, reference_source() as old:
-        Path(folder, "objects.json").write_text(json.dumps(list(_at_the_scheduler())))
-        runs = [[_scrape_s(source, folder) for source in (old, TODAY)] for _ in range(RUNS)]
-    reference, ours = map(median, zip(*runs, strict=True))
-    what = f"cpu of a full scrape of a scheduler, {AT_THE_SCHEDULER:,} waiting Jobs"
-    return Row("P103", what, f"commit {COMMIT}: {reference:.1f} s", ours / reference, THE_COST)
+    runs = [[_scrape_s(waiting) for waiting in (FEW, AT_THE_SCHEDULER)] for _ in range(RUNS)]
+    few, many = map(median, zip(*runs, strict=True))
+    what = f"cpu of a full scrape of a scheduler, {AT_THE_SCHEDULER:,} waiting Jobs ({many:.1f} s)"
+    return Row("P103", what, f"{FEW} waiting Jobs", many / few, THE_COST)
 
 
-def _scrape_s(source: Path, folder: str) -> float:
-    jobs, seconds = usage_of([importing_from(source, _SCRAPE)], folder).output.split()
-    if int(jobs) != AT_THE_SCHEDULER + 1:
-        raise RuntimeError(f"the scrape of {source} has {int(jobs)} waiting jobs")
+def _scrape_s(waiting: int) -> float:
+    with TemporaryDirectory() as folder:
+        (objects := Path(folder, "objects.json")).write_text(json.dumps(list(_at_the_scheduler(waiting))))
+        code = f"from benchmarks.full_scrape import print_scrape; print_scrape({str(objects)!r})"
+        jobs, seconds = usage_of([code], REPO).output.split()
+    if int(jobs) != waiting + 1:
+        raise RuntimeError(f"the scrape has {int(jobs)} waiting jobs, not {waiting + 1}")
     return float(seconds)
 
 
-def _at_the_scheduler() -> Iterator[Manifest]:
+def _at_the_scheduler(waiting: int) -> Iterator[Manifest]:
     now_s = int(time.time())
     for number in range(NODES):
         yield {"apiVersion": "v1", "kind": "Node", **json.loads(listed_node(number))}
     holder = pod("holder", gpu=GPUS_A_NODE, schedulerName="ganger")
     holder["metadata"] |= {"uid": "holder", "creationTimestamp": rfc3339((now_s - 30 * _DAY_S) * SECOND)}
     yield holder
-    for number in range(ROOM + AT_THE_SCHEDULER):
+    for number in range(ROOM + waiting):
         runs = number < ROOM
         made = pod_of_job(number, 1, *((RUNNING, f"node-{number % NODES}") if runs else (CREATED, None)))
         made["metadata"]["creationTimestamp"] = rfc3339((now_s - _DAY_S + number) * SECOND)

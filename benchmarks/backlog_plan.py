@@ -1,8 +1,7 @@
-"""`ganger plan` with jobs that come much faster than they end: against an earlier commit, and its growth."""
+"""How the cpu of `ganger plan` grows with jobs that come much faster than they end."""
 
 import csv
 import json
-from collections.abc import Sequence
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -10,7 +9,6 @@ from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 from benchmarks.harness import THE_COST, Row
-from benchmarks.reference_commit import COMMIT, TODAY, importing_from, reference_source
 from benchmarks.startup import GANGER, usage_of
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 
@@ -37,34 +35,23 @@ SWEEP: Final = Backlog("equal jobs under kube-scheduler", 150, 2, KUBE_SCHEDULER
 
 
 def measure() -> list[Row]:
-    with reference_source() as reference:
-        ours, theirs = _cpu(SHAPES, [(TODAY, 4 * SHAPES.jobs), (reference, 4 * SHAPES.jobs)])
-    what = f"cpu of `plan`, {4 * SHAPES.jobs} {SHAPES.what}"
-    return [
-        Row("P110", what, COMMIT, ours / theirs, THE_COST),
-        _growth("P111", SHAPES),
-        _growth("P112", SWEEP),
-    ]
+    return [_growth("P111", SHAPES), _growth("P112", SWEEP)]
 
 
 def _growth(name: str, load: Backlog) -> Row:
     """Linear growth gives 4, quadratic growth 16."""
-    start, small, large = _cpu(load, [(TODAY, jobs) for jobs in (TINY, load.jobs, 4 * load.jobs)])
+    loads = [load._replace(jobs=jobs) for jobs in (TINY, load.jobs, 4 * load.jobs)]
+    runs = [[_plan(each) for each in loads] for _ in range(RUNS)]
+    start, small, large = map(median, zip(*runs, strict=True))
     what = f"cpu of `plan` without its start, {4 * load.jobs} {load.what}"
     return Row(name, what, f"{load.jobs} jobs", (large - start) / (small - start), THE_COST)
 
 
-def _cpu(load: Backlog, plans: Sequence[tuple[Path, int]]) -> list[float]:
-    """The median seconds of each plan, which is the folder of a source and a number of jobs."""
-    runs = [[_plan(source, load._replace(jobs=jobs)) for source, jobs in plans] for _ in range(RUNS)]
-    return [median(taken) for taken in zip(*runs, strict=True)]
-
-
-def _plan(source: Path, load: Backlog) -> float:
+def _plan(load: Backlog) -> float:
     with TemporaryDirectory() as folder:
         write_trace(Path(folder), load)
         options = "--policy", load.policy, "--workers", "1", "-o", "json"
-        used = usage_of((importing_from(source, GANGER), "plan", ".", *options), folder)
+        used = usage_of((GANGER, "plan", ".", *options), folder)
     assert json.loads(used.output)["complete"]
     return used.seconds
 

@@ -33,7 +33,6 @@ from benchmarks.indexed_jobs import (
     pod_of_job,
 )
 from benchmarks.listed_pods import CREATED, DELETING, RUNNING, SUCCEEDED
-from benchmarks.reference_commit import COMMIT, TODAY, reference_source
 from benchmarks.schedule import LEASE
 from benchmarks.workbench import cpu_s
 from ganger.domain.kube.kinds import NAMESPACE, POD
@@ -278,24 +277,20 @@ def _seconds_ago(seconds: int) -> str:
 
 
 def _new_pod(runs: int) -> Row:
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        reference_source() as reference,
-        real_cluster(Path(folder)) as cluster,
-    ):
+    with tempfile.TemporaryDirectory() as folder, real_cluster(Path(folder)) as cluster:
         cluster.create(node("node"))
-        taken: dict[Path, list[float]] = {TODAY: [], reference: []}
+        taken: dict[str, list[float]] = {"ganger": [], "default-scheduler": []}
         for run in range(runs):
-            for number, (source, seconds) in enumerate(taken.items()):
-                name, through = f"run-{run}-{number}", ("env", f"PYTHONPATH={source}")
-                with cluster.ganger(f"{folder}/{name}.db", "--policy", "gpu", through=through):
-                    new = [pod(f"{name}-{each}", schedulerName="ganger") for each in range(NEW_PODS + 1)]
+            schedulers = cluster.ganger(f"{folder}/{run}.db", "--policy", "gpu"), cluster.kube_scheduler()
+            for scheduler, (name, seconds) in zip(schedulers, taken.items(), strict=True):
+                with scheduler:
+                    new = [pod(f"{name}-{run}-{each}", schedulerName=name) for each in range(NEW_PODS + 1)]
                     seconds += [seconds_to_bind(cluster, each) for each in new][1:]  # the first is a start
-                cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
                 cluster.clear(keep_nodes=True)
+            cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
     ours, theirs = map(statistics.median, taken.values())
     what = f"from a new Pod to its binding ({ours * 1000:.0f} ms)"
-    return Row("P102", what, f"commit {COMMIT}: {theirs * 1000:.0f} ms", ours / theirs, THE_COST)
+    return Row("P102", what, f"kube-scheduler: {theirs * 1000:.0f} ms", ours / theirs, THE_COST)
 
 
 def seconds_to_bind(cluster: RealCluster, new: Manifest) -> float:

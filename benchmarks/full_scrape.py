@@ -1,4 +1,4 @@
-"""Times the checks of a scheduler's first scrape. It also runs with the `ganger` of the reference commit."""
+"""Times the checks of a scheduler's first scrape, in a process that has done nothing else."""
 
 import gc
 import json

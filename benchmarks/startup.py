@@ -10,18 +10,21 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from benchmarks.harness import THE_COST, Row
-from benchmarks.reference_commit import COMMIT, TODAY, importing_from, reference_source
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group, node, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
+from support.paths import REPO
 
 RUNS = 10
 REFERENCE = "import numpy, sqlalchemy"
 GANGER = "from ganger.cli.main import main; main()"
-ROWS = (("P28", ("get", "pods")), ("P29", ("why", "podgroup/big")))
-WHY_OF_FILE = ("why", "llm", "-f", "examples/clusters/native.json")
+ROWS = (
+    ("P28", "store", ("get", "pods")),
+    ("P29", "store", ("why", "podgroup/big")),
+    ("P120", "file", ("why", "llm", "-f", str(REPO / "examples/clusters/native.json"))),
+)
 
 _PARENT = """
 import resource, subprocess, sys
@@ -33,34 +36,21 @@ print("\\n", code, used.ru_utime + used.ru_stime, used.ru_maxrss, end="")
 
 
 def measure() -> list[Row]:
-    return [*_of_store(), _of_file()]
-
-
-def _of_file() -> Row:
-    """`why` for a small file, today and at COMMIT, in alternating runs."""
-    with reference_source() as old:
-        commands = [(importing_from(source, GANGER), *WHY_OF_FILE) for source in (old, TODAY)]
-        runs = [[usage_of(command, TODAY).seconds for command in commands] for _ in range(RUNS + 1)]
-    reference, ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
-    return Row("P120", "cpu of `ganger why` on a small file", f"commit {COMMIT}", ours / reference, THE_COST)
-
-
-def _of_store() -> list[Row]:
     """`get` and `why` beside the import of numpy and SQLAlchemy, in alternating runs."""
     with TemporaryDirectory() as folder:
         _write_store(folder)
-        commands = [(REFERENCE,), *((GANGER, *words) for _, words in ROWS)]
+        commands = [(REFERENCE,), *((GANGER, *words) for *_, words in ROWS)]
         runs = [[usage_of(command, folder).seconds for command in commands] for _ in range(RUNS + 1)]
     reference, *ours = (median(taken) for taken in zip(*runs[1:], strict=True))  # the first one compiles
     return [
         Row(
             id=name,
-            what=f"cpu of `ganger {' '.join(words)}` on a small store",
+            what=f"cpu of `ganger {words[0]}` on a small {source}",
             reference=f"python -c '{REFERENCE}'",
             ratio=seconds / reference,
             unit=THE_COST,
         )
-        for (name, words), seconds in zip(ROWS, ours, strict=True)
+        for (name, source, words), seconds in zip(ROWS, ours, strict=True)
     ]
 
 
