@@ -159,10 +159,10 @@ class GpuMetrics(Collector):
     def collect(self) -> Iterator[Metric]:
         labels = ("cluster", "namespace")
         allocatable = GaugeMetricFamily("ganger_allocatable_gpus", "GPUs of the nodes", labels=labels[:1])
-        allocated = GaugeMetricFamily("ganger_allocated_gpus", "GPUs of the Pods on nodes", labels=labels)
-        waiting = GaugeMetricFamily("ganger_waiting_gpus", "GPUs that jobs request and lack", labels=labels)
+        allocated = GaugeMetricFamily("ganger_allocated_gpus", "GPUs that bound Pods request", labels=labels)
+        waiting = GaugeMetricFamily("ganger_waiting_gpus", "GPUs that jobs wait for", labels=labels)
         waits = HistogramMetricFamily(
-            "ganger_job_wait_seconds", "From the creation of a job to its first start", labels=labels[:1]
+            "ganger_job_wait_seconds", "Time from a job's creation to its first start", labels=labels[:1]
         )
         limits = [*map(floatToGoString, _BUCKETS_S), "+Inf"]
         for usage in self._usages:
@@ -271,9 +271,9 @@ class _UnstartedJobsCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         jobs = _gauge("jobs", "Jobs that have not started, by their main cause")
-        gpus = _gauge("gpus", "GPUs that these jobs ask for")
-        wait = _gauge("longest_wait_seconds", "The longest wait among these jobs")
-        checked = _gauge("checked_timestamp_seconds", "When these figures were found", ("cluster",))
+        gpus = _gauge("gpus", "GPUs that unstarted jobs request")
+        wait = _gauge("longest_wait_seconds", "How long the oldest unstarted job has waited, for any cause")
+        checked = _gauge("checked_timestamp_seconds", "Time of the last whole check, or 0", ("cluster",))
         unchecked = _gauge("unchecked_jobs", "Jobs that may wait, and are not counted yet", ("cluster",))
         for each in self._followed:
             name, now = each.cluster.log.stream, each.cluster.clock.now()

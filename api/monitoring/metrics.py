@@ -66,7 +66,7 @@ class Metrics:
         self.registry.register(PolicyMetrics(self._clusters))
         self._released = Counter(
             "ganger_released_pods",
-            "Pods that were released because their gang stayed below its minimum",
+            "Pods that were deleted because their gang stayed below its minimum",
             ["cluster"],
             registry=self.registry,
         )
@@ -207,7 +207,7 @@ class PolicyMetrics(Collector):
 
     def collect(self) -> Iterator[Metric]:
         policy = GaugeMetricFamily(
-            "ganger_policy_info", "The policy that decides", labels=["cluster", "policy"]
+            "ganger_policy_info", "1 for the scheduling policy in use", labels=["cluster", "policy"]
         )
         labels = ["cluster", "purpose"]
         nodes = GaugeMetricFamily("ganger_held_nodes", "Nodes with reserved capacity", labels=labels)

@@ -40,12 +40,12 @@ class RecorderMetrics(Collector):
         yield advice
 
     def _per_resource_metrics(self, figures: RecorderStats) -> Iterator[Metric]:
-        objects = _gauge("objects", "Objects that are followed", "resource")
+        objects = _gauge("objects", "Objects that are watched", "resource")
         watched = _gauge("watched", "1 if the kind is listed and watched, else 0", "resource")
         behind = _gauge("behind_seconds", "How far the log is behind the cluster", "resource")
-        lists = _counter("lists", "Lists of all objects of the kind", "resource")
-        expired = _counter("expired_versions", "Answers 410: the resourceVersion was too old", "resource")
-        silent = _counter("silent_connections", "Connections that were closed for silence", "resource")
+        lists = _counter("lists", "Requests to list all objects of the kind", "resource")
+        expired = _counter("expired_versions", "HTTP 410: the resourceVersion was too old", "resource")
+        silent = _counter("silent_connections", "Connections that stalled without an error", "resource")
         for resource, kind in sorted(figures.kinds.items()):
             labels = [self._cluster, resource]
             objects.add_metric(labels, kind.objects)

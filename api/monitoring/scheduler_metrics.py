@@ -74,7 +74,7 @@ class _SchedulerLoopCollector(Collector):
         leads.add_metric([cluster, "ganger"], figures.leads() and obstacle is None)
         blocked = GaugeMetricFamily(
             "ganger_scheduler_blocked",
-            "1 for the reason why this replica cannot bind, or as a standby could not",
+            "1 for the reason why this replica cannot bind, or could not take over",
             labels=["cluster", "reason"],
         )
         for reason in get_args(ObstacleReason):
@@ -82,8 +82,8 @@ class _SchedulerLoopCollector(Collector):
         yield from (leads, blocked)
         for family, name, text, value in (
             (GaugeMetricFamily, "short_gangs", "Gangs bound in part", figures.short_gangs * figures.leads()),
-            (CounterMetricFamily, "status_failures", "Failed requests for a status", figures.status_failures),
-            (CounterMetricFamily, "dropped_events", "Events that were not written", figures.dropped_events),
+            (CounterMetricFamily, "status_failures", "Failed status updates", figures.status_failures),
+            (CounterMetricFamily, "dropped_events", "Dropped Kubernetes Events", figures.dropped_events),
         ):
             metric = family(f"ganger_scheduler_{name}", text, labels=["cluster"])
             metric.add_metric([cluster], value)

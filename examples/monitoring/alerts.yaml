@@ -2,9 +2,11 @@
 # Its PodMonitor or ServiceMonitor needs `honorLabels: true`, or `namespace` is that of ganger and not of the job.
 # Replace https://ganger.example.com by the address of your ganger server.
 # Clusters that share a Prometheus need different names (clusterName, or GANGER_CLUSTER): the rules group by `cluster`.
+# The comment above each alert says what to do. `make docs` copies it to docs/reference/metrics.md.
 groups:
   - name: ganger
     rules:
+      # A job has a cause that waiting will not cure. Its page has the remedy.
       - alert: GangerJobStuck
         # The range bridges the moments in which a crashing container outlasts its last run, or its Pod is replaced.
         expr: max by (cluster, namespace, code) (max_over_time(ganger_unstarted_jobs{outlook="stuck"}[2m]))
@@ -15,6 +17,7 @@ groups:
             {{ $value }} job(s) in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
             cannot start, and waiting will not help: {{ $labels.code }}.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
+      # A job that is not stuck has waited for six hours. Its page says who uses the capacity or quota.
       - alert: GangerJobWaitsLong
         expr: |
           max by (cluster, namespace, code) (ganger_unstarted_longest_wait_seconds{outlook=~"waiting|unknown"})
@@ -26,6 +29,7 @@ groups:
             A job in {{ $labels.cluster }}{{ with $labels.namespace }}, namespace {{ . }},{{ end }}
             has waited for {{ $value | humanizeDuration }}: {{ $labels.code }}.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why?namespace={{ $labels.namespace }}#{{ $labels.code }}
+      # A gang occupies nodes, but is below its minimum. Free capacity for the gang, or delete it.
       - alert: GangerGangShort
         expr: max by (cluster) (ganger_scheduler_short_gangs) > 0
         for: 5m
@@ -33,6 +37,7 @@ groups:
         annotations:
           summary: '{{ $value }} gang(s) in {{ $labels.cluster }} occupy nodes with fewer Pods than their minimum.'
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      # No scheduler can bind. GangerCannotBind has the reason, unless all schedulers are down.
       - alert: GangerNoLeader
         # A leader that cannot bind counts as none. The second part is for schedulers that all stopped answering
         # in the last hour. After that hour, only GangerRecorderDown fires.
@@ -46,13 +51,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No scheduler of {{ $labels.cluster }} leads, so no Pod is bound.
+      # A replica cannot bind; its /readyz has the error. Without GangerNoLeader, only a standby is affected.
       - alert: GangerCannotBind
-        # It has the reason for GangerNoLeader. Alone, it means that a standby could not take over.
         expr: max by (cluster, reason) (ganger_scheduler_blocked) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'A scheduler of {{ $labels.cluster }} cannot bind: {{ $labels.reason }}. Its /readyz has the error.'
+      # Bindings keep failing. The Events of the Pods have the cause.
       - alert: GangerBindingsFail
         # Longer than the range, so that one failure is not enough.
         expr: sum by (cluster) (increase(ganger_scheduler_bindings_total{result="failed"}[15m])) > 0
@@ -61,6 +67,7 @@ groups:
         annotations:
           summary: Bindings in {{ $labels.cluster }} keep failing.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      # GangerJobStuck and GangerJobWaitsLong use stale figures. `kubectl logs` has the error.
       - alert: GangerJobsNotChecked
         expr: time() - max by (cluster) (ganger_unstarted_checked_timestamp_seconds) > 600
         for: 5m
@@ -68,6 +75,8 @@ groups:
         annotations:
           summary: The jobs of {{ $labels.cluster }} are not being checked, so alerts about them may be wrong.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      # No recorder or scheduler answers. `kubectl describe` its Pod; after OOMKilled, raise the memory limit. If
+      # another cluster answers, this alert ends after a day.
       - alert: GangerRecorderDown
         # The first part is for one of several clusters, which it remembers for a day. The second is for all of them.
         expr: |
@@ -82,6 +91,8 @@ groups:
           summary: >-
             No recorder or scheduler{{ with $labels.cluster }} of {{ . }}{{ end }} answers.
             The log may miss what happens now, and ganger may bind no Pod.
+      # The log is over a minute behind. Check that the store answers and has disk space, and that the recorder gets a
+      # whole CPU.
       - alert: GangerRecorderBehind
         expr: max by (cluster) (ganger_recorder_behind_seconds and ganger_recorder_watched == 1) > 60
         for: 5m
@@ -89,22 +100,26 @@ groups:
         annotations:
           summary: The log of {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui
+      # A kind is not watched. `kubectl logs` names the error, or the missing RBAC rule.
       - alert: GangerKindNotWatched
         expr: ganger_recorder_watched == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The {{ $labels.resource }} of {{ $labels.cluster }} are not watched.
+      # Watches cannot be resumed. Look for restarts of the API server.
       - alert: GangerListsOften
         expr: increase(ganger_recorder_lists_total[1h]) > 10
         labels: {severity: warning}
         annotations:
           summary: The {{ $labels.resource }} of {{ $labels.cluster }} were listed more than 10 times in an hour.
+      # Watches stall. Look for a proxy or firewall that drops connections to the API server.
       - alert: GangerSilentConnections
         expr: max by (cluster) (increase(ganger_recorder_silent_connections_total[1h])) > 3
         labels: {severity: warning}
         annotations:
           summary: Watches of {{ $labels.cluster }} often stop without an error.
+      # Answers lack some unreadable objects. Look for NotUnderstood in the event log, and report it.
       - alert: GangerObjectsNotUnderstood
         # The second part is for the first list, which can end before the first scrape.
         expr: |
@@ -113,6 +128,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: ganger could not read some objects of {{ $labels.cluster }}.
+      # The cluster's scheduler may have another configuration than ganger. Run `ganger disagreements`.
       - alert: GangerOftenDisagrees
         expr: |
           sum by (cluster) (increase(ganger_recorder_advice_total{agreement="differs"}[6h]))

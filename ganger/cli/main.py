@@ -44,19 +44,19 @@ _ESCAPE_ERROR_HANDLER = "ganger.escaped"
 HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Ask about a real cluster": {
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
-        "report": "Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.",
-        "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and who has it.",
+        "report": "Print who used the GPUs, who waited and why, and how many GPUs were idle meanwhile.",
+        "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and which jobs use it.",
         "queue": "Print the scheduling queue, in the order of the next attempts.",
         "whatif": "Simulate a change, now or in the past, and print which jobs it affects.",
-        "plan": "Run past jobs again, with other nodes, other queues or another policy.",
+        "plan": "Simulate past jobs with other nodes, other queues or another policy.",
         "ui": "Open the web page of a store, or of a saved or running cluster.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
-        "dump": "Save all that an answer needs in a file.",
-        "dump-command": "Print the kubectl command that saves all that an answer needs.",
+        "dump": "Save a running cluster in a file, to ask about it later or elsewhere.",
+        "dump-command": "Print a kubectl command that saves the cluster, for a machine without ganger.",
     },
     "Record or schedule a real cluster": {
         "record": "Record a running cluster, so that you can ask about its past.",
-        "schedule": "Be the scheduler of gangs in a real cluster: bind their Pods, and record the cluster.",
+        "schedule": "Schedule gangs in a real cluster: bind their Pods, and record the cluster.",
         "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
     },
     "Look into a store": {
@@ -75,7 +75,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
         "apply": "Create or update objects of a simulated cluster from manifests.",
         "delete": "Delete objects of a simulated cluster, by name or by manifests.",
         "run": "Schedule the Pods of a simulated cluster, without an HTTP API.",
-        "simulate": "Play a trace of jobs on a new simulated cluster, and keep its log in the store.",
+        "simulate": "Run a trace of jobs on a new simulated cluster, and keep its log in the store.",
         "test": "Run scenario files.",
     },
     "About ganger": {
@@ -136,7 +136,7 @@ class LazyCommands(click.Group):
     default=DEFAULT_STORE,
     show_default=True,
     show_envvar=True,
-    help="Path of an SQLite file, or an SQLAlchemy URL.",
+    help="The store: the path of an SQLite file, or a PostgreSQL URL.",
 )
 @click.option(
     "--cluster",

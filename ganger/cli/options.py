@@ -112,13 +112,13 @@ namespace_option: Decorator = click.option(
     metavar="NAME",
     default=DEFAULT_NAMESPACE,
     show_default=True,
-    help="Namespace of the object.",
+    help="Namespace of the object. With --context, the default is the namespace of the context.",
 )
 given_namespace_option: Decorator = click.option(
     "-n",
     "--namespace",
     metavar="NAME",
-    help="Namespace for manifests without one; others must have the same.",
+    help="Namespace for manifests that have none. A manifest with another namespace is refused.",
 )
 followed_namespaces_option: Decorator = click.option(
     "-n",
@@ -201,7 +201,7 @@ def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
                 metavar="FILE|-",
                 multiple=True,
                 help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
-                "support bundle, a recorded watch, or an audit log. Can be repeated.",
+                "support bundle, a recorded watch, or an audit log; can be repeated. Or one SQLite store.",
             ),
         ):
             apply_source_options = option(apply_source_options)

@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple, TypeAlias
 from ganger.store.errors import ClockWrong, StoreError
 
 ObstacleReason: TypeAlias = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
-"""The values of a metric's label. docs/operate.md explains each."""
+"""The values of a metric's label. docs/reference/metrics.md explains each."""
 
 
 class Obstacle(NamedTuple):

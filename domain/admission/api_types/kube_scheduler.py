@@ -56,15 +56,29 @@ class Ganger(Struct):
     """The `ganger` section of a configuration: settings that kube-scheduler does not have."""
 
     policy: str | None = None
+    """`kube-scheduler` decides as kube-scheduler does. `gpu` packs nodes, and reserves nodes for gangs."""
     order: str | None = None
+    """Which job of equal priority is tried first: `fair` (the namespace that uses the fewest GPUs),
+    `smallest` (the job with the fewest GPUs) or `oldest`."""
     gpu_resources: list[str] | None = None
+    """Further extended resources and DeviceClasses that count as GPUs."""
     hold_after: str | None = None
+    """How long a gang must wait before nodes are reserved for it."""
     hold_factor: Opaque | None = None
+    """To reserve nodes, a gang must have waited this many times as long as the nodes are expected to stay
+    busy. It can be a fraction, such as 1.5. With 0, a hold never expires."""
     hold_for_lost_member: str | None = None
+    """How long the capacity of a lost Pod is reserved for its replacement."""
     release_short_gang_after: str | None = None
+    """How long a gang may stay below its minimum before its Pods are deleted in favour of another gang."""
     stuck_after: str | None = None
+    """How long after its grace period ganger stops expecting a terminating Pod to end."""
     retry: str | None = None
+    """When an unschedulable Pod or group is tried again: `onChange` (after a change that could help it) or
+    `byClock` (as in kube-scheduler 1.37). The policy `gpu` refuses `byClock`."""
     siblings: str | None = None
+    """How the children of a composite group are placed: `greedy` (each child gets all that fits, as in
+    kube-scheduler 1.37) or `lean` (each child gets its minimum first)."""
 
 
 class KubeSchedulerConfiguration(Struct):

@@ -10,7 +10,8 @@ from click.shell_completion import get_completion_class
 def command(context: click.Context, shell: str) -> None:
     """Print the completion script for a shell.
 
-    For this session: source <(ganger completion bash), or ganger completion fish | source.
+    To load it into the current shell: `source <(ganger completion bash)`, or `ganger completion fish |
+    source`.
     """
     completion = get_completion_class(shell)
     assert completion is not None

@@ -89,7 +89,7 @@ def restore(settings: Settings, file: Path) -> None:
 @output_option("json")
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
-    """Show what takes the space: by table, and by cluster and type of event."""
+    """Print the disk usage by table, by cluster and by type of event. This reads all rows."""
     from ganger.cli.open_cluster import open_configured_store
     from ganger.cli.text.store_size import print_store_size
     from ganger.store.retention.sizes import measure_store_size
@@ -105,7 +105,7 @@ def size(settings: Settings, output: str | None) -> None:
 @command.command()
 @pass_settings
 def current(settings: Settings) -> int:
-    """Print the schema version of the store; exit code 1 if it is not the newest."""
+    """Print the schema version of the store. Exit code 1: this ganger needs another version."""
     from ganger.store.engine import schema_versions
 
     version, wanted = schema_versions(settings.store)

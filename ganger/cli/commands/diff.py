@@ -25,7 +25,7 @@ from ganger.domain.describing.difference import StateDifference
     "--to",
     "until",
     type=options.MomentOrFileParam(),
-    help="The same; default: now, in a store or with --context.",
+    help="The later moment or file; default: now, in a store or with --context.",
 )
 @options.output_option("json", "wide")
 @options.server_option
@@ -44,9 +44,9 @@ def command(
 ) -> int:
     """Print what changed between two points in time.
 
-    Prints objects that were created, deleted or changed, and changes of the scheduling queue. Pods of one
-    group with the same change share a line; -o wide prints a line for each. Either side can also be a file
-    with the output of `kubectl get -o yaml`. Exit code 0: no difference; 1: something differs.
+    It lists changed queue states, and objects that were created (+), deleted (-), changed (~) or replaced
+    under the same name (!). Pods of one group with the same change share a line, except with `-o wide`. It
+    also compares two saved files, or a file and the cluster of --context. Exit code 1: something differs.
     """
     from ganger.cli.text.difference import render_difference
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     default=20,
     show_default=True,
     metavar="N",
-    help="Print at most N, the newest ones.",
+    help="Print only the newest N cases.",
 )
 @options.output_option("json", "yaml")
 @options.cluster_source_options("-f")
@@ -44,10 +44,9 @@ def command(
 ) -> None:
     """Print where ganger and the scheduler of a cluster decide differently.
 
-    The scheduler has refused what ganger would start, or has bound a Pod to a node that ganger's filters
-    refuse. `-o yaml` prints the smallest manifests that show each, as one List for `ganger apply`.
-
-    The exit code is 0 if there is none, and 1 if there are some.
+    Either the scheduler has refused Pods that ganger would start, or it has bound a Pod to a node that
+    ganger's filters refuse. `-o yaml` prints the smallest manifests that reproduce each case, as one List for
+    `ganger apply`. Exit code 1: there is a disagreement.
     """
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.backends import open_for_reading

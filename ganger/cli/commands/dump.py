@@ -24,7 +24,7 @@ from ganger.cli.settings import Settings, pass_settings
     "-n",
     "--namespace",
     metavar="NAME",
-    help="The namespace to save of kinds that you may not list in all. Default: that of the context.",
+    help="Namespace for the kinds that you may not list in all namespaces. Default: the context's.",
 )
 @click.option(
     "--also",
@@ -44,10 +44,11 @@ def command(
     context: str | None,
     kubeconfig: Path | None,
 ) -> None:
-    """Save all that an answer needs in a file.
+    """Save a running cluster in a file, to ask about it later or elsewhere.
 
-    It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
-    refused. It has only the fields that ganger reads: no Secret, ConfigMap, `env` or command line.
+    The file is a JSON List, which -f reads. It has only the fields that ganger reads: no Secret, ConfigMap,
+    `env` or command line. It does have names, labels, images, conditions and the messages of Events, so read
+    it before you share it.
     """
     from ganger.cli.atomic_write import write_atomically
     from ganger.cli.console import format_kind_counts

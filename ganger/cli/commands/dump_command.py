@@ -19,10 +19,11 @@ from ganger.domain.kube.kinds import Kind
 @options.kinds_option
 @pass_settings
 def command(settings: Settings, context: str | None, kubeconfig: Path | None) -> None:
-    """Print the kubectl command that saves all that an answer needs.
+    """Print a kubectl command that saves the cluster, for a machine without ganger.
 
-    Its output can be given to `ganger why KIND/NAME -f FILE`, also on another machine. The command has
-    the kinds that your cluster serves, those of other schedulers too. It changes nothing there.
+    Give kubectl's output to `ganger why KIND/NAME -f FILE`. kubectl saves whole objects, with any secrets in
+    them. The command names the kinds that your cluster serves, including the kinds of other schedulers. If
+    the cluster cannot be reached, it names only the kinds that every cluster serves.
     """
     where = [] if kubeconfig is None else ["--kubeconfig", str(kubeconfig)]
     where += [] if context is None else ["--context", context]

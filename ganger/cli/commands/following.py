@@ -66,7 +66,7 @@ _OPTIONS = (
         "--serve",
         "serves",
         is_flag=True,
-        help="Also serve the HTTP API and the web page, with the options below.",
+        help="Also serve the HTTP API and the web page, with the options of `ganger serve`.",
     ),
 )
 

@@ -50,8 +50,9 @@ def command(
 ) -> None:
     """Print objects as a table, JSON or YAML.
 
-    KIND is a kind in singular or plural, or its short name: pods, po, podgroup, pg, node, no, events.
-    Several kinds are joined by commas. KIND/NAME works, too.
+    KIND is a kind in singular or plural, or its short name: pods, po, podgroup, pg, node, no. Several kinds
+    are joined by commas. KIND/NAME works, too. `get events` prints the Kubernetes Events of the last hour;
+    for older Events, give a name or use `describe`.
     """
     targets = parse_targets(words, namespace, kind_or_event_named)
     if any(target.name for target in targets) and (all_namespaces or selector):

@@ -23,7 +23,7 @@ from ganger.tables.unsafe_characters import escape_unsafe_characters
 @options.namespace_option
 @click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
 @click.option("--until", "--at", "until", type=MomentParam(), help="End at this position, time or age.")
-@click.option("--story", is_flag=True, help="A few lines: each wait once, with its length and its cause.")
+@click.option("--story", is_flag=True, help="Print a summary: each wait, with its length and its cause.")
 @click.option(
     "--type",
     "types",
@@ -33,7 +33,13 @@ from ganger.tables.unsafe_characters import escape_unsafe_characters
     help="Print only events of this type, such as GroupAttempted. Can be repeated.",
 )
 @click.option("--uid", metavar="UID", help="If the name was used again, print only the object with this uid.")
-@click.option("--order", type=click.Choice(["oldest", "newest"]), default="oldest", help="Which come first.")
+@click.option(
+    "--order",
+    type=click.Choice(["oldest", "newest"]),
+    default="oldest",
+    show_default=True,
+    help="Which entries come first.",
+)
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N entries.")
 @options.output_option("json", "wide")
 @options.server_option
@@ -55,8 +61,9 @@ def command(
 ) -> None:
     """Print all events and scheduling attempts of an object.
 
-    The oldest come first. Deleted objects keep their history. That of a job, such as job/llama, has all its
-    Pods and groups.
+    Deleted objects keep their history. The history of a job, such as job/llama, includes its Pods and groups.
+    `-o wide` adds the actor and cause of each event, or the details of --story. `-o json` prints the stored
+    events.
     """
     from ganger.cli.text.history import render_history, render_story
 

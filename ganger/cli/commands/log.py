@@ -50,7 +50,7 @@ def head(settings: Settings) -> None:
 @command.command()
 @pass_settings
 def verify(settings: Settings) -> int:
-    """Check the hash chain of the whole log. Exit code 1: it is broken; the position is printed."""
+    """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position."""
     from ganger.cli.open_cluster import open_log
     from ganger.domain.errors import CorruptLog
     from ganger.store.verify import verify_log as verify_log
@@ -89,11 +89,11 @@ def export(
     redact_key: Path | None,
     server: str | None,
 ) -> None:
-    """Write the log to FILE, or to standard output.
+    """Write the log as lines of JSON to FILE, or to standard output.
 
-    A MOMENT is a position (120), an RFC 3339 time or an age (2h). An export with --since begins with
-    the state of the cluster at that time. KEYFILE tells which pseudonym stands for which name:
-    keep it secret. With --server, you must be allowed to read all namespaces.
+    The ending .zst compresses FILE. A MOMENT is a position (120), a time or an age (2h). An export with
+    --since begins with the state of the cluster at that time. KEYFILE tells which pseudonym stands for which
+    name: keep it secret. With --server, you must be allowed to read all namespaces.
     """
     codebook = None if not redact and redact_key is None else _load_codebook(redact_key)
     with signals_as_interrupt():
@@ -117,10 +117,10 @@ def export(
 def import_(settings: Settings, files: Sequence[Path]) -> None:
     """Read FILE, or - for standard input, into an empty cluster.
 
-    FILE is an exported log, or what was seen of another cluster: the output of `kubectl get -o yaml` or json,
-    a recorded watch, an audit log, a record or an export of kube-scheduler-simulator. Such a cluster is a
-    record: ganger explains it, and neither schedules in it nor takes changes. Several files are of one
-    cluster.
+    FILE is an exported log, which keeps its positions and hashes. Or the files describe one real cluster: the
+    output of `kubectl get -o yaml` or json, a recorded watch, an audit log, or a record or an export of
+    kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it. After an
+    error, nothing is imported.
     """
     from ganger.cli.archives import rereadable_path
     from ganger.cli.open_cluster import check_cluster_name

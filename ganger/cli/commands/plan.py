@@ -96,7 +96,7 @@ class _GoalParam(click.ParamType):
     "--queues",
     multiple=True,
     metavar="PATH|none",
-    help="Run with the queues in a file or folder, or none; can be repeated. Default: the recorded ones.",
+    help="Run with the queues in a file or folder, or none; can be repeated. Default: as recorded.",
 )
 @click.option("--by", type=click.Choice(("namespace", "queue", "size")), help="Show a row for each group.")
 @click.option(
@@ -104,14 +104,16 @@ class _GoalParam(click.ParamType):
     type=options.WholeNumber(0, 100_000),
     multiple=True,
     metavar="N",
-    help="Run with so many nodes; can be repeated.",
+    help="Run with N nodes; can be repeated.",
 )
-@click.option("--node", type=NodeResourcesParam(), help="The kind of node, for a trace that lists no nodes.")
-@click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
+@click.option(
+    "--node", type=NodeResourcesParam(), help="The resources of each node, for a trace that lists no nodes."
+)
+@click.option("--like", metavar="NODE", help="Vary only the number of nodes that are like NODE.")
 @click.option(
     "--goal",
     type=_GoalParam(),
-    help="Search the nodes that keep the wait of GPU jobs within a time: p95=1h, mean or max.",
+    help="Find how many nodes keep the mean, p95 or max wait of GPU jobs within a time, as in p95=1h.",
 )
 @click.option(
     "--since", type=MomentParam(), help="Take the store's jobs from this position, time or age (30d)."
@@ -128,14 +130,14 @@ class _GoalParam(click.ParamType):
     "--workers",
     type=options.WholeNumber(1, 1024),
     metavar="N",
-    help="Make N runs at once; default: one for each core.",
+    help="Run N simulations at once; default: one for each core.",
 )
-@click.option("--dask", metavar="ADDRESS", help="Make the runs on the Dask cluster of this scheduler.")
+@click.option("--dask", metavar="ADDRESS", help="Run the simulations on the Dask cluster at this address.")
 @click.option(
     "--chart",
     type=click.Path(path_type=Path, dir_okay=False, writable=True),
     metavar="FILE.svg",
-    help="Draw the waits against the nodes.",
+    help="Draw the waits against the number of nodes.",
 )
 @options.output_option("json")
 @options.context_option
@@ -163,11 +165,13 @@ def command(
     context: str | None,
     kubeconfig: Path | None,
 ) -> None:
-    """Run past jobs again, with other nodes, other queues or another policy.
+    """Simulate past jobs with other nodes, other queues or another policy.
 
     The jobs come from the store, or from TRACE: a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
-    output of `sacct -P`, or a saved cluster. With --context they are the jobs that a running cluster
-    still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
+    output of `sacct -P`, or a saved cluster. With --context they are the jobs that a running cluster still
+    has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
+
+    Exit code 1: under some policy and queues, no number of nodes meets --goal, or the runs cannot tell.
     """
     from ganger.cli.text.plan import render_plan
     from ganger.plan.executors import dask_executor, process_pool

@@ -48,12 +48,11 @@ def command(
 ) -> None:
     """Print the scheduling queue, in the order of the next attempts.
 
-    The queues are: active, tried next; backoff, retried after a waiting time; unschedulable, retried
-    when the cluster changes; gated, waiting for scheduling gates, more members or the admission by
-    another system; incomplete, waiting for a group that does not exist; binding, decided and waiting for
-    volumes or devices.
+    A Pod or a group is `active` (tried next), in `backoff` (retried after a delay), `unschedulable` (retried
+    when the cluster changes), `gated` (waits for scheduling gates, more members, or admission by another
+    system), `incomplete` (its group does not exist) or `binding` (placed, and waits for volumes or devices).
 
-    `-o wide` shows which jobs have the nodes that each one could use, and which were created later and
+    For the first 100 entries, `-o wide` adds the jobs that occupy suitable nodes, and the younger jobs that
     started first.
     """
     listing = _read_queue_listing(settings, server=server, at=at, wide=output == "wide")

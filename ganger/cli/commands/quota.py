@@ -18,12 +18,13 @@ from ganger.cli.source.backends import open_question_backend
 def command(
     settings: Settings, queue: str | None, output: str | None, at: str | None, server: str | None
 ) -> None:
-    """Print the queues of Kueue, Volcano or KAI: their quota, and who has it.
+    """Print the queues of Kueue, Volcano or KAI: their quota, and which jobs use it.
 
-    LIMIT is the most that a queue can get by borrowing. BORROWED is its use above its quota, and LENT its
-    idle quota that it cannot get now, since others use it. WAITING is what its waiting jobs request.
+    LIMIT is the most that a queue can get by borrowing. BORROWED is its use above its quota. LENT is the part
+    of its unused quota that other queues have borrowed. WAITING is what its waiting jobs request.
 
-    With the name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
+    Each queue lists up to five jobs that use quota, and five that wait; `-o json` lists all jobs. With the
+    name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
     """
     with open_question_backend(settings, server) as questions:
         quota = questions.quota(at=at, queue=queue)

@@ -30,8 +30,8 @@ from ganger.cli.settings import Settings, pass_settings
 def command(settings: Settings, log: Path | None, against_current: bool, output: str | None) -> int:
     """Repeat every scheduling decision of a log and compare the results.
 
-    LOG is an exported log, or - for standard input. Default: the log of the cluster; then the snapshots
-    of the store are checked, too. Exit code 0: all decisions are the same; 1: one differs, and the first
+    LOG is an exported log, or - for standard input. The default is the log in the store, whose snapshots are
+    then checked, too. Exit code 0: all decisions are the same; 1: a decision differs, and the first
     difference is printed.
     """
     from ganger.cli.open_cluster import open_log

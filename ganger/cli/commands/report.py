@@ -66,7 +66,7 @@ class _GroupingChoice(click.Choice[str]):
     type=_GroupingChoice((*GROUPINGS, f"{BY_LABEL}KEY")),
     default="namespace",
     show_default=True,
-    help="What a row is.",
+    help="Group the jobs into rows by this property.",
 )
 @click.option("-n", "--namespace", type=options.NamespaceParam(), help="Only this namespace. Default: all.")
 @options.output_option("json", "csv")
@@ -82,12 +82,12 @@ def command(
     output: str | None,
     server: str | None,
 ) -> None:
-    """Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.
+    """Print who used the GPUs, who waited and why, and how many GPUs were idle meanwhile.
 
-    JOBS are those created in the window. A wait is from the creation of a job to its first start, and has
-    three parts: IN QUEUE until the job is admitted or resumed, SCHEDULING until its Pods have nodes, and
-    STARTUP until they run. GPU-HOURS are what Pods on nodes requested in the window, also for older jobs.
-    A GPU is a card: a slice or a fraction counts with its share.
+    The default window is all recorded time. JOBS are the jobs created in the window. A wait lasts from the
+    creation of a job to its first start, and has three parts: IN QUEUE until the job is admitted or resumed,
+    SCHEDULING until its Pods have nodes, and STARTUP until they run. GPU-HOURS are what bound Pods requested
+    in the window, also for older jobs. A GPU is a card: a slice or a fraction counts with its share.
     """
     only = namespace if options.is_option_given("namespace") else None  # not that of the kubeconfig's context
     with open_question_backend(

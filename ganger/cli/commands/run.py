@@ -15,13 +15,14 @@ from ganger.domain.state.state import State
 
 @click.command()
 @click.option("--until-settled", is_flag=True, help="Stop when no attempt is due or in backoff.")
-@click.option("--virtual-time", is_flag=True, help="Skip waiting times instead of waiting.")
+@click.option("--virtual-time", is_flag=True, help="Skip backoffs, running times and grace periods.")
 @pass_settings
 def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None:
     """Schedule the Pods of a simulated cluster, without an HTTP API.
 
-    The scheduler runs until it is interrupted and prints a line for each attempt. It also simulates the
-    nodes. First it checks the hash chain of the log.
+    The scheduler checks the hash chain of the log, then runs until it is interrupted, and prints a line for
+    each attempt. It also simulates the kubelets: a Pod runs as long as its annotation
+    `ganger.dev/run-seconds` says. Only one process schedules a cluster; a second process waits.
     """
     with Shutdown() as ending:
         _run_simulated_scheduler(settings, ending, until_settled=until_settled, virtual_time=virtual_time)

@@ -43,11 +43,13 @@ def command(
     config: "SchedulerConfigured | None",
     **given: Any,
 ) -> None:
-    """Be the scheduler of gangs in a real cluster: bind their Pods, and record the cluster.
+    """Schedule gangs in a real cluster: bind their Pods, and record the cluster.
 
-    Pods with `schedulerName: ganger` are bound all or nothing. Each decision is in the log before it is
-    carried out. Of several replicas with one store, one leads and the others wait. Without --policy and
-    --config, the configuration stays what the log has.
+    A gang of Pods with `schedulerName: ganger` is bound as a whole, or not at all. Each decision is written
+    to the log before it is carried out. Of several replicas with one store, one leads and the others wait.
+
+    From --config, it uses the profile for --name, or else the first profile. Without --policy and --config,
+    it keeps the configuration in the log.
     """
     if namespaces:
         raise CannotDo("a scheduler must see the Pods of all namespaces, since they share the nodes: drop -n")

@@ -37,14 +37,14 @@ _OPTIONS = (
     click.option(
         "--auth",
         metavar="kubernetes|FILE|none",
-        help="What checks tokens and rights. Needed unless the address is loopback.",
+        help="Check tokens and rights by Kubernetes, by a file, or not at all. Required beyond loopback.",
     ),
     click.option(
         "--token-audience",
         "token_audiences",
         metavar="NAME",
         multiple=True,
-        help="With --auth kubernetes, accept only tokens for this audience; can be repeated.",
+        help="With `--auth kubernetes`, accept only tokens for this audience; can be repeated.",
     ),
     click.option("--tls-cert", type=_FILE, metavar="FILE", help="Serve HTTPS with this certificate, in PEM."),
     click.option("--tls-key", type=_FILE, metavar="FILE", help="Private key of the certificate, in PEM."),
@@ -72,7 +72,7 @@ def serve_options(command: Command) -> Command:
 
 @click.command()
 @serve_options
-@click.option("--context", metavar="NAME", help="The kubeconfig context that --auth kubernetes asks.")
+@click.option("--context", metavar="NAME", help="The kubeconfig context that `--auth kubernetes` asks.")
 @options.kubeconfig_option
 @click.option("--no-worker", is_flag=True, help="Do not run the scheduler; another process does.")
 @pass_settings

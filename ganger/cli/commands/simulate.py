@@ -31,10 +31,10 @@ if TYPE_CHECKING:
 def command(
     settings: Settings, trace: Path, nodes: int | None, speedup: int, config: "SchedulerConfigured | None"
 ) -> None:
-    """Play a trace of jobs on a new simulated cluster, and keep its log in the store.
+    """Run a trace of jobs on a new simulated cluster, and keep its log in the store.
 
-    TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
-    and replay show what happened.
+    TRACE is a folder with nodes.csv and jobs.csv. The jobs run in virtual time, by default under the policy
+    kube-scheduler. Afterwards, `queue`, `why`, `history` and `replay` show what happened.
     """
     from ganger.cli.open_cluster import create_cluster_atomically, open_for_writing
     from ganger.cli.text.simulation import summary_lines

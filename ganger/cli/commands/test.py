@@ -93,7 +93,7 @@ def _parse_keywords_option(
     "wanted",
     metavar="WORDS",
     callback=_parse_keywords_option,
-    help="Only scenarios whose path, name or features contain these; with and, or, not.",
+    help="Only scenarios whose path, name or features contain WORDS; combine them with and, or, not.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="Print a line for each scenario, not only for failures.")
 @click.option("--junit", metavar="FILE", type=click.Path(path_type=Path), help="Also write a JUnit file.")

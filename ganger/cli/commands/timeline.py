@@ -32,7 +32,7 @@ from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Time
 @click.option(
     "--points",
     type=click.IntRange(MIN_POINTS, MAX_POINTS),
-    help=f"Print at most so many samples; default: one for each column, with -o json {DEFAULT_POINTS}.",
+    help=f"Print at most this many samples; default: one for each column, with -o json {DEFAULT_POINTS}.",
 )
 @click.option("--gpus", is_flag=True, help="Count GPU cards, even if that takes long.")
 @options.output_option("json")
@@ -52,8 +52,9 @@ def command(
 ) -> None:
     """Print charts of a cluster over time: what is in use, and what waits.
 
-    There is a chart for GPUs and all other devices, for cpu and for memory. With a gang or a Pod, it begins
-    when that was created, and shows its attempts and which jobs had the nodes that it could use.
+    There are charts for GPUs, other devices, cpu and memory. `in use` is scaled to the capacity of the nodes,
+    and `waiting` to its own peak. For a gang or a Pod, the charts begin at its creation, and show its
+    scheduling attempts and the jobs that occupied suitable nodes.
     """
     from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_column_count, render_timeline
 

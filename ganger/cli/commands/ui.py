@@ -41,8 +41,9 @@ if TYPE_CHECKING:
 def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_browser: bool) -> None:
     """Open the web page of a store, or of a saved or running cluster.
 
-    It only reads, listens on loopback, and runs until it is interrupted. It leaves no file behind.
-    If you may not read all namespaces, it shows the namespace of the context.
+    It only reads, listens on 127.0.0.1 without a token, and runs until it is interrupted. It leaves no file
+    behind. If you may not read all namespaces, it shows the namespace of the context. Without the permission
+    to watch Pods, it shows the cluster at one moment.
     """
     observed = settings.observed
     if namespaces and (observed is None or observed.files):

@@ -56,7 +56,7 @@ def _validate_duration_option(
 @click.option("--drain", metavar="NODE", multiple=True, help="Drain a node; can be repeated.")
 @click.option("--add-nodes", metavar="N", type=int, multiple=True, help="Add N nodes; can be repeated.")
 @click.option("--like", metavar="NODE", multiple=True, help="The node to copy, once for each --add-nodes.")
-@click.option("--all-waiting", is_flag=True, help="List all jobs that still wait, not five causes.")
+@click.option("--all-waiting", is_flag=True, help="List all jobs that still wait, not only five causes.")
 @click.option(
     "--require-start",
     is_flag=True,
@@ -81,7 +81,7 @@ def _validate_duration_option(
     type=options.SecondsParam(),
     default=DEADLINE_S,
     show_default=True,
-    help="Stop the simulation after this time.",
+    help="Stop computing after this many seconds.",
 )
 @click.option("--save", metavar="NAME", help="Save the changed copy as a cluster of this name.")
 @options.output_option("json")
@@ -112,11 +112,12 @@ def command(
 ) -> int:
     """Simulate a change, now or in the past, and print which jobs it affects.
 
-    ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both until
-    nothing more happens. Later requests in the log are repeated in both. The log does not change. For a
-    job among the manifests, it says whether that would start. Exit code 0: no job is affected; 1: some are.
-    With --require-start, 0: all submitted jobs would start; 1: one would not; 2: ganger cannot tell, or found
-    no job.
+    ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both copies
+    until nothing more happens. Later requests in the log are repeated in both copies. The cluster does not
+    change. -f applies manifests; for each job among them, ganger says whether the job would start.
+
+    Exit code 0: no job is affected; 1: a job is affected. With --require-start, 0: all submitted jobs would
+    start; 1: a job would not start; 2: ganger cannot tell, or found no job.
     """
     from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
 

@@ -54,14 +54,14 @@ class _WhyCommand(click.Command):
 @click.option(
     "--deadline",
     type=options.SecondsParam(),
-    help="Time to search for changes that would help; 0: no search. Default: a number of tries, with "
-    "the same answer on every machine.",
+    help="Time to search for changes that would help; 0: no search. Default: a fixed number of tries, "
+    "which gives the same answer on every machine.",
 )
 @click.option(
     "--wait",
     type=_WaitTimeoutParam(),
     metavar="[TIMEOUT]",
-    help="With --context or --server: wait until it has started, is stuck, or this time is over, as in "
+    help="With --context or --server: wait until the job starts, is stuck, or this time is over, as in "
     "--wait=10m. Prints the answer whenever the cause changes.",
 )
 @options.output_option("json", "yaml")
@@ -83,12 +83,15 @@ def command(
 ) -> int:
     """Explain why a job has not started, or why a Pod or a group is not scheduled.
 
-    KIND can be any kind of job: job/llama, pytorchjob/llama, jobset/llama, deployment/web. Without a kind,
-    any part of a name will do if only one object has it.
+    KIND can be any kind of job: job/llama, pytorchjob/llama, deployment/web. Without a kind, a unique part of
+    a name is enough. Exit code 0: the job has started, or the Pod or group is scheduled with its minimum; 1:
+    it is not, or ganger cannot tell; 2: the name is unknown.
 
-    Without a name, it lists the jobs that have not started, with their causes. Exit code 1: there is one.
+    Without a name, it lists the jobs that have not started, grouped by cause, and searches for no remedies.
+    Exit code 1: there is such a job, or no Pod was read.
 
-    Exit code 0: the job has started, or the Pod or group is scheduled; 1: it is not so; 2: it never existed.
+    With --wait, exit code 0: the Pods run; 1: the timeout has passed, or a cause that waiting will not cure
+    has lasted 10 seconds; 2: the cluster has not answered for 15 seconds.
     """
     if wait is not None:
         _validate_wait_option(settings, server, has_name=bool(words), at=at)

@@ -20,7 +20,7 @@ from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 _OPTIONS: Final = {
     name: click.Option([f"--{name}"], metavar=metavar, multiple=True, help=text)
     for name, metavar, text in (
-        ("store", "URL", "Path of an SQLite file, or an SQLAlchemy URL."),
+        ("store", "URL", "The store: the path of an SQLite file, or a PostgreSQL URL."),
         ("cluster", "NAME", "Name of the cluster in the store."),
     )
 }

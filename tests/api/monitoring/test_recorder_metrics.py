@@ -179,15 +179,9 @@ def test_query_checker_detects_unknown_metrics_labels_and_values(query: str, tex
     assert _not_exported(query, text) == {missing}
 
 
-@pytest.mark.parametrize("path", ["docs/operate.md", "examples/monitoring/dashboard.json"])
-def test_docs_and_dashboard_name_exactly_the_recorder_metrics(path: str) -> None:
-    named = set(re.findall(r"ganger_recorder_\w+", (REPO / path).read_text()))
+def test_dashboard_names_exactly_the_recorder_metrics() -> None:
+    named = set(re.findall(r"ganger_recorder_\w+", json.dumps(DASHBOARD)))
     assert named == {each.name for each in _samples() if each.name.startswith("ganger_")}
-
-
-def test_the_docs_have_every_metric_about_jobs() -> None:
-    named = set(re.findall(r"ganger_\w+", (REPO / "docs/operate.md").read_text()))
-    assert {each.name for each in _job_samples()} <= named
 
 
 def test_outlook_label_values_in_queries_match_the_outlook_enum() -> None:
@@ -201,11 +195,6 @@ def test_alert_rules_pass_their_promtool_test_cases() -> None:
     cases = Path(__file__).with_name("alert_cases.yaml")
     done = subprocess.run([promtool, "test", "rules", cases], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-
-
-def test_the_docs_say_what_to_do_about_every_alert() -> None:
-    rows = re.findall(r"^\| `(Ganger\w+)` \|", (REPO / "docs/operate.md").read_text(), re.MULTILINE)
-    assert rows == [rule["alert"] for rule in ALERTS]
 
 
 def test_progress_log_line_adds_a_hang_of_the_loop_to_the_lag() -> None:

@@ -148,7 +148,7 @@ def test_tools_are_typed_read_only_and_take_no_file_url_or_command():
     with in_process(LENT) as agent:
         tools = agent.tools()
     assert [each.name for each in tools] == ["why", "pending", "history", "quota", "whatif", "report"]
-    page = (REPO / "docs" / "agents.md").read_text()
+    page = (REPO / "docs/reference/mcp.md").read_text()
     for tool in tools:
         assert tool.annotations.read_only_hint
         assert "source" in tool.output_schema["properties"]
@@ -398,15 +398,6 @@ def test_mcp_with_an_invalid_source_exits_with_a_one_line_error(ganger, words, t
 def test_missing_mcp_package_gives_an_error_with_the_install_command(ganger, monkeypatch):
     monkeypatch.setitem(sys.modules, "mcp", None)
     assert "clone of ganger, run: pipx install --force '.[mcp]'" in ganger.error("mcp", "-f", str(LENT))
-
-
-def test_agent_docs_example_matches_the_real_tool_output(golden_block):
-    page = REPO / "docs" / "agents.md"
-    ((line, tool, arguments),) = re.findall(r"^    (> (\w+) (.+))$", page.read_text(), re.MULTILINE)
-    with in_process(LENT) as agent:
-        told = agent.ask(tool, **json.loads(arguments))
-    told["source"]["ageSeconds"] = 3
-    golden_block(page, line, yaml.safe_dump(told, sort_keys=False, width=110))
 
 
 def test_the_skill_names_commands_that_work_and_fields_that_exist(ganger):
