@@ -25,7 +25,15 @@ NOW = "Thu, 17 Dec 2026 07:47:10 GMT"
 COMMAND_AND_OUTPUT = re.compile(
     r"^    \$ ((?:.*\\\n)*.+)\n((?:    (?!\$ ).*\n|\n(?=\n*    (?!\$ )))*)", re.MULTILINE
 )
-NEED_A_SERVER = ("first-gang.md", "audit.md", "schedule.md", "operate.md", "monitor.md", "access.md")
+NEED_A_SERVER = (
+    "record.md",
+    "first-gang.md",
+    "audit.md",
+    "schedule.md",
+    "operate.md",
+    "monitor.md",
+    "access.md",
+)
 """Other tests run the commands of these pages."""
 PAGES = [
     page
