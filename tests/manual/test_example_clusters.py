@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from support.objects.saved import saved_clusters
 from support.running.observed import RECORDINGS, as_listed, read_changes, recorded
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,10 +32,22 @@ FILES = {
     "scheduler-plugins": Waiting("coscheduling/gang-lacks-gpus", 208),
     "volcano": Waiting("volcano/gang-lacks-gpus", 40),
 }
+SYMPTOMS = {
+    "no-pods": ("reports/quota-needs-limits/cluster.json.gz", "team-ac"),
+    "pending": ("reports/fragmented/cluster.json.gz", "team-cb"),
+    "half-started": ("reports/two-half-started/cluster.json.gz", "team-bh"),
+    "image-pull": ("kubelet/cases.json.gz:pull-notfound", "team-a"),
+}
+"""The saved cluster of each file, and its namespace, which is renamed to `research`."""
 
 
 def _objects(name: str) -> dict[str, Any]:
     """What `kubectl get` would have printed of the cluster of an example."""
+    if name in SYMPTOMS:
+        source, namespace = SYMPTOMS[name]
+        items = next(objects for each, objects in saved_clusters() if each == source)
+        renamed = json.loads(json.dumps(items).replace(namespace, "research"))
+        return {"apiVersion": "v1", "kind": "List", "items": renamed}
     if name == "kueue-lent":
         text = gzip.decompress(
             (ROOT / "tests/saved_clusters/quota/named/lent-no-reclaim/after.json.gz").read_bytes()
@@ -47,7 +60,7 @@ def _objects(name: str) -> dict[str, Any]:
     return as_listed(recorded(FILES[name].recording)[: FILES[name].changes])
 
 
-@pytest.mark.parametrize("name", ["native", "one-more-node", "kueue-lent", *FILES])
+@pytest.mark.parametrize("name", ["native", "one-more-node", "kueue-lent", *FILES, *SYMPTOMS])
 def test_example_cluster_files_match_their_recordings(name: str, request: pytest.FixtureRequest) -> None:
     path, text = EXAMPLES / f"{name}.json", json.dumps(_objects(name), indent=1) + "\n"
     if request.config.getoption("--rewrite-golden"):

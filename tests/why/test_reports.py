@@ -1,4 +1,4 @@
-"""The causes of public reports are named, and every code of a finding is in the docs."""
+"""The causes of public reports are named."""
 
 import gzip
 import json
@@ -6,10 +6,7 @@ import re
 
 import pytest
 
-from ganger.domain.findings.finding import Stage
-from ganger.why.checks.registry import checks_of
 from support.commands.cli_world import Ganger
-from support.paths import REPO
 from support.questions.asking import REPORTS
 
 HEADLINES = {
@@ -49,11 +46,3 @@ def test_why_names_expected_cause_for_each_public_problem_report(folder, tmp_pat
     if folder.name in HEADLINES:
         _, out, _ = ganger("why", *case["ask"], "-f", str(dump), "--level", "0", "-o", "json")
         assert json.loads(out)["findings"][0]["code"] == HEADLINES[folder.name]
-
-
-def test_causes_doc_lists_each_finding_code_under_its_stage():
-    page = (REPO / "docs/reference/causes.md").read_text()
-    sections = {part.partition("\n")[0].lower(): part for part in page.split("\n## ")}
-    for stage in Stage:
-        documented = re.findall(r"^### `(.+)`$", sections[stage], re.MULTILINE)
-        assert sorted(documented) == sorted({code for check in checks_of(stage) for code in check.codes})

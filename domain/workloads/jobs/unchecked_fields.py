@@ -25,7 +25,8 @@ def with_unchecked_fields(declared: ReadKind, *paths: str) -> ReadKind:
         found = [path.removeprefix(".") for path in named if _is_path_set(manifest, steps[path])]
         return derived | ({UNCHECKED: found} if found else {})
 
-    return declared._replace(kept={**declared.kept, **fields(UNCHECKED)}, derive=derive_unchecked)
+    kept = {**declared.kept, **fields(UNCHECKED)}
+    return declared._replace(kept=kept, derive=derive_unchecked, unchecked=paths)
 
 
 def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:

@@ -13,7 +13,12 @@ class Check(ABC):
     """A test for one cause that stops a job. It yields findings, and never sees those of other checks."""
 
     codes: ClassVar[tuple[str, ...]]
-    """The codes of its findings, all of one stage."""
+    """The codes of its findings, all of one stage.
+
+    `make docs` copies their descriptions from the class's docstring to docs/reference/causes.md. With one
+    code, that is the docstring up to "Source:". With several codes, each has an item "- `code`: text".
+    A code that several checks share is described by only one of them.
+    """
 
     reads: ClassVar[tuple[ReadKind, ...]] = ()
     """The kinds that the check needs. If a kind was not read, the answer says so; the check still runs."""

@@ -21,6 +21,13 @@ from ganger.why.checks.common.pod_faults import (
 
 
 class ClaimsNotReadyCheck(Check):
+    """A Pod waits for its volumes or devices.
+
+    - `binding.provisioningFailed`: An unbound PersistentVolumeClaim has the Event `ProvisioningFailed`.
+    - `binding.waitsForClaims`: A node was chosen, and the Pod waits for its volumes or devices.
+      See docs/reference/volumes-and-devices.md#a-pod-has-a-node-but-still-waits.
+    """
+
     codes = ("binding.provisioningFailed", "binding.waitsForClaims")
 
     def run(self, case: Case) -> Iterable[Finding]:

@@ -31,6 +31,12 @@ _RETRY_PREFIX: Final = "wait for the next attempt; if it fails again, "
 
 
 class FailedBindingCheck(Check):
+    """The last binding or its dry run failed.
+
+    Retries do not help if a webhook or an admission policy denied it. Under `ganger schedule`, one refused
+    member leaves its whole gang unbound.
+    """
+
     codes = ("binding.failed",)
 
     def run(self, case: Case) -> Iterable[Finding]:

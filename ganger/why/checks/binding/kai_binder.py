@@ -39,6 +39,14 @@ _FIND_BINDER: Final = kubectl("get", "pods", "-A", "-l", "app=binder")
 
 
 class UnboundByKaiBinderCheck(Check):
+    """KAI's binder has not bound a Pod.
+
+    - `binding.binderFailed`: KAI's binder reports an error. For a Pod that shares a GPU, check that KAI's
+      reservation Pod starts.
+    - `binding.waitsForBinder`: KAI's scheduler has made a BindRequest, and no binder has answered it. After a
+      minute, the status becomes `blocks`.
+    """
+
     codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
 
     def run(self, case: Case) -> list[Finding]:

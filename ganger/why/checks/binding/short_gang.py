@@ -17,6 +17,12 @@ _SUMMARY: Final = ("its gang is below its minimum",)
 
 
 class GangBelowMinimumCheck(Check):
+    """A gang has bound members, but is below its minimum, because a binding failed or a member was lost.
+
+    Members that have succeeded count towards the minimum. The group can be `PartlyScheduled` with no Pod
+    pending. If its Pods have no controller, create the missing Pods.
+    """
+
     codes = ("binding.short",)
     tells_equal_jobs_apart = True
 

@@ -26,6 +26,14 @@ _MINIMUM_WORDS: Final = ("minCount", "minAvailable", "minMember")
 
 
 class PodCreationCycleCheck(Check):
+    """The scheduler and the job's controller wait for each other.
+
+    The scheduler needs all Pods of the gang, but the controller creates the remaining Pods only after the
+    first Pods are bound or ready. Remove `dependsOn`, `InOrder`, `LeaderReady`, `OrderedReady` or
+    `exclusive-topology`, or lower the gang's minimum. The policy `gpu` can start gangs with `LeaderReady` or
+    `exclusive-topology`. See docs/reference/scheduler.md#exclusive-topology.
+    """
+
     codes = (Code.CONTROLLER_CIRCLE,)
 
     def applies(self, case: Case) -> bool:

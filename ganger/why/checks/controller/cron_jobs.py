@@ -39,6 +39,13 @@ class MissedRunsCheck(Check):
 
     The causes are tested in the order of Kubernetes' syncCronJob. The controller writes no warning
     for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
+
+    - `controller.missedRuns`: A CronJob has created no Job for a run that was due over a minute ago. The
+      cause is `startingDeadlineSeconds`, `concurrencyPolicy: Forbid`, a refusal of the Job, or a stopped
+      kube-controller-manager. Without `timeZone`, ganger assumes UTC, and allows up to 14 hours if the last
+      run does not match the schedule. No run counts as missed during a gap of a record.
+    - `controller.neverDue`: The schedule of a CronJob matches no date, such as `0 0 31 2 *`.
+    - `controller.scheduleUnknown`: ganger does not understand a CronJob's schedule or time zone.
     """
 
     codes = (
@@ -186,6 +193,8 @@ def _unreadable_schedule_finding(case: Case, top: JobPart, problem: str) -> Find
 
 
 class CronJobHasNoJobCheck(Check):
+    """A CronJob has no Job, no run is overdue, and its last run is not known to have succeeded."""
+
     codes = (Code.CONTROLLER_NO_JOB_YET,)
 
     def applies(self, case: Case) -> bool:

@@ -22,7 +22,16 @@ from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class JobEndedCheck(Check):
-    """A job has succeeded or failed, a part of it has failed, or its deadline is over."""
+    """A job has succeeded or failed, a part of it has failed, or its deadline is over.
+
+    - `controller.failed`: The job has failed. The answer begins with what kept its Pods from running, even if
+      they were deleted.
+    - `controller.childFailed`: A part of the job has failed, such as the last Job of a CronJob.
+    - `controller.restarts`: A JobSet is restarting, and waits for its old Pods to end.
+    - `controller.deadlineExceeded`: The job has exceeded `activeDeadlineSeconds`, which includes waiting
+      time.
+    - `controller.finished`: The job has succeeded. That counts as started.
+    """
 
     codes = (
         "controller.finished",
@@ -207,6 +216,8 @@ def job_deletion_time(case: Case) -> str | None:
 
 
 class JobDeletedCheck(Check):
+    """The job is deleted, or is being deleted."""
+
     codes = (Code.CONTROLLER_DELETED,)
 
     def applies(self, case: Case) -> bool:

@@ -20,6 +20,14 @@ _CORRECT_KIND: Final = Remedy(kind="nextStep", phrase=("compare the job with the
 
 
 class UnreadOrUnparsedJobCheck(Check):
+    """ganger cannot read the job's object.
+
+    - `controller.notUnderstood`: A field of the job is invalid, its version is unknown, or its owners form a
+      cycle.
+    - `controller.ownerUnknown`: The job is known only from owner references or Events, so ganger does not
+      know how many Pods it wants.
+    """
+
     codes = ("controller.notUnderstood", "controller.ownerUnknown")
 
     def applies(self, case: Case) -> bool:
@@ -61,7 +69,10 @@ class UnreadOrUnparsedJobCheck(Check):
 
 
 class ManagedByOtherControllerCheck(Check):
-    """Finds a job whose `managedBy` names another controller, and that has no Pod in this cluster."""
+    """The job's `managedBy` names another controller, and the job has no Pods in this cluster.
+
+    The job's status tells whether it has started. With MultiKueue, ask in the worker cluster.
+    """
 
     codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
 
@@ -96,7 +107,7 @@ class ManagedByOtherControllerCheck(Check):
 
 
 class MissingTemplateSourceCheck(Check):
-    """Finds a job that takes its Pod templates from an object that does not exist."""
+    """The TrainingRuntime or ClusterTrainingRuntime of a TrainJob does not exist."""
 
     codes = ("controller.objectMissing",)
 

@@ -34,7 +34,14 @@ _NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGro
 
 
 class OperatorStatusCheck(Check):
-    """Reports what a job's status adds to its Pods' state, such as that it waits or is not ready."""
+    """Reports what a job's status adds to its Pods' state, such as that it waits or is not ready.
+
+    - `controller.waits`: The job's status says that it waits, for example for a lock, a RayCluster or a
+      retry.
+    - `controller.notReady`: The Pods run, but the job begins only when they are ready.
+    - `controller.note`: The job has started, but it is not ready, an optional Pod waits, or an object such as
+      a Service is missing.
+    """
 
     codes = (Code.CONTROLLER_WAITS, Code.CONTROLLER_NOT_READY, "controller.note")
 
@@ -124,8 +131,9 @@ def _non_blocking_note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
 
 
 class SchedulingBlockedConditionCheck(Check):
-    """The Job controller makes no Pod while the Workload or the PodGroup of a Job is missing or wrong.
+    """A Job has the condition `SchedulingBlocked`, so it gets no Pods.
 
+    Its Workload, template or PodGroup is missing, or does not match the Job.
     Source: KEP-5547, and the Job controller's job_scheduling_manager.go after 1.37.
     """
 
@@ -157,7 +165,10 @@ class SchedulingBlockedConditionCheck(Check):
 
 
 class GenericControllerFaultCheck(Check):
-    """Finds a fault in the status or Events of a job object whose kind has no dedicated parser."""
+    """A condition or a current Warning Event reports a fault in a job of an unknown kind.
+
+    See docs/reference/kinds.md#any-other-kind.
+    """
 
     codes = ("controller.reportsFault",)
 
@@ -204,7 +215,9 @@ def _reported_fault_finding(part: JobPart, clause: Phrase, said: Quoted | None) 
 class ControllerWarningEventCheck(Check):
     """All Pods of a job exist, and a part of it has had a Warning Event since they were made.
 
-    The warning may be harmless or over, so it comes after all causes that block the Pods.
+    - `controller.warns`: No Pod runs, and a part of the job has a Warning Event that is newer than all its
+      Pods. The warning may be harmless, so it comes after all causes that block the Pods. It blocks only if
+      Pods are missing for no other known cause.
     """
 
     codes = (Code.CONTROLLER_WARNS, "controller.note")

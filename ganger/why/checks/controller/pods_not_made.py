@@ -41,7 +41,13 @@ from ganger.why.checks.common.program_logs import (
 
 
 class PodsNotCreatedCheck(Check):
-    """The controller of a job has not made all Pods that it needs, and no other check knows why."""
+    """The controller of a job has not made all Pods that it needs, and no other check knows why.
+
+    - `controller.notResumed`: Kueue has not resumed the job. Its Workload is admitted, is missing, or was not
+      read.
+    - `controller.podsNotMade`: Pods are missing for no known cause. Wait if the controller creates its Pods
+      in order, or is replacing Pods. Otherwise check the operator. See docs/reference/kinds.md#operators.
+    """
 
     codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_NOT_RESUMED, Code.CONTROLLER_WARNS)
     is_last_resort = True
@@ -206,7 +212,12 @@ class NoOperatorCheck(PodsNotCreatedCheck):
 
 
 class GenericJobWithoutPodsCheck(Check):
-    """Finds a job with no Pods, or only succeeded ones, whose desired number of Pods is unknown."""
+    """Finds a job with no Pods, or only succeeded ones, whose desired number of Pods is unknown.
+
+    - `controller.noStatus`: A job of an unknown kind has no status and no Pods. Check its operator.
+    - `controller.noPods`: A job of an unknown kind has no Pods, or only succeeded Pods. ganger cannot tell
+      whether the job wants more Pods.
+    """
 
     codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)
     is_last_resort = True

@@ -24,7 +24,13 @@ from ganger.why.checks.common.program_logs import time_without_progress_us
 
 
 class SuspendedCheck(Check):
-    """A job, or a part of it, is suspended, and no queue will resume it."""
+    """A job, or a part of it, is suspended, and no queue will resume it.
+
+    - `controller.suspended`: The job is suspended and Kueue does not manage it, a Deployment was paused
+      before it had Pods, or a Volcano Job is `Aborted`.
+    - `controller.childSuspended`: Only a part of the job is suspended, such as a Job of a JobSet, or the
+      submitter of a RayJob that Kueue admitted more than 5 minutes ago.
+    """
 
     codes = (Code.CONTROLLER_SUSPENDED, "controller.childSuspended")
 
@@ -80,9 +86,9 @@ def _is_child_left_suspended(case: Case, part: JobPart) -> bool:
 
 
 class ScaledToZeroCheck(Check):
-    """Finds a job that wants no Pod, since its replicas or its parallelism are 0.
+    """The job wants no Pods.
 
-    A Job with parallelism 0 counts as blocked, since it has work left. A service with 0 replicas does not.
+    A Job with `parallelism: 0` is blocked, since it has work left. `replicas: 0` counts as started.
     """
 
     codes = (Code.CONTROLLER_SCALED_TO_ZERO,)

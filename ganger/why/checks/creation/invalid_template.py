@@ -36,7 +36,10 @@ _VALIDATED_FIELDS: Final = re.compile(
 
 
 class InvalidTemplateCheck(TemplateCheck):
-    """The API server finds a Pod invalid: as it is written, or after the defaults of a LimitRange."""
+    """The Pod is invalid, often because a LimitRange adds a limit below the request.
+
+    ganger itself validates only resources, selectors, affinity, tolerations and spread.
+    """
 
     codes = (Code.CREATION_INVALID_TEMPLATE,)
     reads = (LIMIT_RANGE,)
@@ -105,7 +108,7 @@ def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
 
 
 class PriorityMismatchCheck(TemplateCheck):
-    """A template sets a priority or a preemption policy other than that of its PriorityClass."""
+    """The template's `priority` or `preemptionPolicy` differs from its PriorityClass."""
 
     codes = (Code.CREATION_PRIORITY_MISMATCH,)
 

@@ -24,6 +24,8 @@ from ganger.why.checks.creation.template_check import (
 
 
 class OutsideLimitRangeCheck(TemplateCheck):
+    """A container, Pod or volume claim is outside `min`, `max` or `maxLimitRequestRatio` of a LimitRange."""
+
     codes = (Code.CREATION_LIMIT_RANGE,)
     reads = (LIMIT_RANGE,)
 

@@ -28,6 +28,8 @@ from ganger.why.checks.creation.template_check import (
 
 
 class MissingServiceAccountCheck(TemplateCheck):
+    """The template's ServiceAccount does not exist."""
+
     codes = (Code.CREATION_SERVICE_ACCOUNT_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
@@ -58,7 +60,7 @@ def _missing_account_objection(case: Case, name: str) -> Objection:
 
 
 class NamespaceTerminatingCheck(TemplateCheck):
-    """Finds that the job's namespace is being deleted. No Event shows this, as Events are refused too."""
+    """The job's namespace is being deleted. No Event shows this, since Events are refused too."""
 
     codes = ("creation.namespaceTerminating",)
 
@@ -73,6 +75,8 @@ class NamespaceTerminatingCheck(TemplateCheck):
 
 
 class MissingPriorityClassCheck(TemplateCheck):
+    """The template's PriorityClass does not exist."""
+
     codes = (Code.CREATION_PRIORITY_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
@@ -107,6 +111,8 @@ def _priority_class_objection(case: Case, name: str) -> Objection:
 
 
 class MissingRuntimeClassCheck(TemplateCheck):
+    """The template's RuntimeClass does not exist."""
+
     codes = (Code.CREATION_RUNTIME_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

@@ -26,6 +26,11 @@ _HOST_NAMESPACE_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC")
 
 
 class PodSecurityCheck(TemplateCheck):
+    """The Pod violates the level in the namespace's label `pod-security.kubernetes.io/enforce`.
+
+    ganger applies the rules of Kubernetes 1.34, and cannot see exemptions.
+    """
+
     codes = (Code.CREATION_POD_SECURITY,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

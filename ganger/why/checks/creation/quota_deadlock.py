@@ -36,6 +36,12 @@ class _JobQuotaShare(NamedTuple):
 
 
 class QuotaDeadlockCheck(CreationCheck):
+    """Partly created jobs each use the part of a ResourceQuota that the other jobs need.
+
+    Delete the named job, or raise the quota. The same kinds of job count as for `scheduling.deadlock`, but a
+    batch Job counts only if it is `Indexed`.
+    """
+
     codes = (Code.CREATION_DEADLOCK,)
     tells_equal_jobs_apart = True
 

@@ -98,6 +98,11 @@ class QuotaShortage(NamedTuple):
 
 
 class QuotaExceededCheck(CreationCheck):
+    """The Pods, volume claims or other objects that the job must still create would exceed a ResourceQuota.
+
+    ganger applies the quota's scopes.
+    """
+
     codes = (Code.CREATION_QUOTA_EXCEEDED,)
     reads = (RESOURCE_QUOTA,)
 
@@ -357,7 +362,7 @@ def _remove_pods_remedies(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iter
 
 
 class QuotaRequiresResourcesCheck(TemplateCheck):
-    """A ResourceQuota limits cpu or memory, and a container does not state them."""
+    """A ResourceQuota counts cpu or memory, but a container or init container lacks the request or limit."""
 
     codes = (Code.CREATION_QUOTA_NEEDS_RESOURCES,)
     reads = (RESOURCE_QUOTA, LIMIT_RANGE)

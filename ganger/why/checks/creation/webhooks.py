@@ -23,7 +23,12 @@ from ganger.why.checks.creation.template_check import (
 
 
 class RefusedByWebhookCheck(CreationCheck):
-    """A webhook or an admission policy refuses a Pod. Only an Event can show that."""
+    """A webhook or an admission policy refuses a Pod. Only an Event can show that.
+
+    - `creation.webhookFailed`: The API server could not call an admission webhook.
+    - `creation.webhookDenied`: An admission webhook denied the Pod.
+    - `creation.policyDenied`: A ValidatingAdmissionPolicy denied the Pod.
+    """
 
     codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
 
@@ -88,7 +93,12 @@ def _webhook_objection(
 
 
 class UnknownRefusalCheck(CreationCheck):
-    """A refusal that ganger cannot judge: an Event in unknown words, or an unreadable template."""
+    """A refusal that ganger cannot judge: an Event in unknown words, or an unreadable template.
+
+    - `creation.refused`: The controller could not create an object, and ganger does not recognize the error.
+    - `creation.notJudged`: ganger cannot check the Pods in advance: the controller composes them itself, or
+      the template has an invalid quantity.
+    """
 
     codes = (Code.CREATION_REFUSED, "creation.notJudged")
 

@@ -34,7 +34,15 @@ UNREADABLE: Final = "queue.unreadable"
 
 
 class GangQueueCheck(Check):
-    """The base class of the checks of Volcano's and KAI's Queues."""
+    """The base class of the checks of Volcano's and KAI's Queues.
+
+    - `queue.overLimit`: The gang would exceed a limit of its Volcano or KAI Queue, or of a parent Queue.
+      Under Volcano, delete any `Inqueue` PodGroup that has no Pods and no owner, since it counts against the
+      limit for ever. See docs/reference/quota.md#volcano-and-kai.
+    - `queue.unusable`: The Volcano or KAI Queue is not open, has child Queues, or has another
+      `kai.scheduler/node-pool` than the PodGroup. Or the Queue or its parent does not exist.
+    - `queue.unreadable`: A Volcano or KAI Queue has an invalid value, or its parents form a cycle.
+    """
 
     codes: ClassVar[tuple[str, ...]] = (Code.QUEUE_OVER_LIMIT, Code.QUEUE_UNUSABLE, UNREADABLE)
     reader: ClassVar[GangQueueReader]

@@ -28,6 +28,13 @@ from ganger.why.checks.queue.gang_queue_verdicts import (
 
 
 class QueueMessageCheck(Check):
+    """A queue has not released the job.
+
+    - `queue.notAdmitted`: The queue has not admitted the gang, for a reason that has no other code.
+    - `queue.notReleased`: The gang is admitted, but its Pods still have the queue's scheduling gate. Kueue
+      releases only whole slices of a pod set.
+    """
+
     codes = (
         Code.QUEUE_QUOTA_EXCEEDED,
         Code.QUEUE_DEACTIVATED,

@@ -46,6 +46,13 @@ from ganger.why.checks.queue.gang_queues import (
 
 
 class KaiQueueCheck(GangQueueCheck):
+    """Checks a gang against KAI's Queues.
+
+    - `queue.noReclaim`: The nodes are full, and KAI may not evict other jobs, because of the fair shares, a
+      minimum runtime, or `preemptionDelay`. If KAI's rules permit an eviction, or the share is unknown,
+      ganger cannot tell. See docs/reference/quota.md#kais-fair-share.
+    """
+
     codes = (*GangQueueCheck.codes, Code.QUEUE_NO_RECLAIM)
     reader = KAI_QUEUES
     reads = (KAI_QUEUES.queue_kind,)

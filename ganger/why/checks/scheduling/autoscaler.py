@@ -14,6 +14,14 @@ from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, autoscaler_re
 
 
 class AutoscalerReportCheck(Check):
+    """Reports what an autoscaler says about the Pods.
+
+    - `scheduling.nodeComing`: Cluster Autoscaler or Karpenter is adding a node. After 15 minutes, ganger
+      calls the node overdue.
+    - `scheduling.noScaleUp`: The autoscaler reports why it adds no node. If the cloud has no capacity for a
+      NodeClaim, only Events in the namespace `default` show it.
+    """
+
     codes = ("scheduling.nodeComing", Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterable[Finding]:

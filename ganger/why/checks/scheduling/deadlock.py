@@ -34,6 +34,14 @@ _DAEMON_SET_LABEL: Final = "pod-template-generation"
 
 
 class NodeDeadlockCheck(Check):
+    """Partly started jobs each use resources that the other jobs need.
+
+    Delete the named job, and schedule such jobs as gangs. A job does not count if it may work without its
+    missing Pods: a Deployment, a job with a succeeded Pod, a LeaderWorkerSet with enough running Pods for one
+    group, or a RayCluster with its `minReplicas`. A StatefulSet counts if its Pods use devices, or if they
+    start in parallel and have no `volumeClaimTemplates`.
+    """
+
     codes = (Code.SCHEDULING_DEADLOCK,)
 
     def run(self, case: Case) -> Iterator[Finding]:

@@ -27,7 +27,14 @@ _ACTIONS: Final = {
 
 
 class PausedOrFutilePreemptionCheck(Check):
-    """Finds a job that could preempt but does not: preemption is paused, or its binding would fail."""
+    """Finds a job that could preempt but does not: preemption is paused, or its binding would fail.
+
+    - `scheduling.preemptionPaused`: The job has evicted Pods, but lost the freed capacity, so the policy
+      `gpu` pauses its preemption. Look for Pods with a higher priority, or of another scheduler.
+      See docs/reference/gpu-policy.md#when-things-fail.
+    - `scheduling.wouldNotBind`: The job would fit after a preemption, but `ganger schedule` could not write
+      its claims, so it evicts nothing.
+    """
 
     codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)
 
@@ -99,10 +106,10 @@ def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
 
 
 class EvictedByKaiCheck(Check):
-    """KAI has evicted the Pods of a job, and the job has not started again.
+    """KAI evicted the job in favor of the named job.
 
-    KAI deletes Pods without a condition. Only the Event Evict of their PodGroup reports why, and for which
-    gang. Source: KAI 0.17.0, pkg/scheduler/cache/status_updater/default_status_updater.go.
+    Only the Event `Evict` of the PodGroup shows this, so ganger knows it only until that Event expires.
+    Source: KAI 0.17.0, pkg/scheduler/cache/status_updater/default_status_updater.go.
     """
 
     codes = ("scheduling.evicted",)

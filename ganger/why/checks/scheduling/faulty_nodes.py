@@ -43,7 +43,13 @@ _MAX_NODES_DESCRIBED: Final = 2
 
 
 class AvoidedNodesCheck(Check):
-    """Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
+    """Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last.
+
+    - `scheduling.nodeAvoided`: The policy `gpu` skips a node that has refused Pods repeatedly. Check its
+      kubelet and devices, and admission policies for bindings. Without the store of `ganger schedule`, the
+      node is not named, and no remedy counts as tested. See docs/reference/gpu-policy.md#when-things-fail.
+    - `scheduling.nodeRefuses`: A node has refused Pods of the job, so the policy `gpu` tries it last.
+    """
 
     codes = (_AVOIDED, _REFUSES)
 
@@ -191,7 +197,7 @@ def _deprioritized_node_findings(case: Case) -> Iterator[Finding]:
 
 
 class UnhealthyNodeTaintCheck(Check):
-    """Taints exclude the Pods from nodes, and the conditions of these nodes explain the taints."""
+    """A node is tainted because its network plugin, container runtime, disk or memory is unhealthy."""
 
     codes = ("scheduling.nodeFails",)
 

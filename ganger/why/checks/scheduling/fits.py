@@ -33,6 +33,18 @@ from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 
 class FitsOrCannotTellCheck(Check):
+    """The Pods are not bound, although they fit or may fit.
+
+    - `scheduling.neededMember`: `minCount` Pods fit, but a member that the policy `gpu` needs is missing or
+      does not fit. See docs/reference/gpu-policy.md#members-that-the-minimum-needs.
+    - `scheduling.fits`: The Pods fit, but are not bound yet.
+    - `scheduling.fitsNow`: The Pods did not fit when the scheduler last tried them, but they fit now.
+    - `scheduling.nodesChosen`: The Pods fit, but the chosen volumes or devices are not ready yet.
+    - `scheduling.notJudged`: The outcome may depend on something that ganger has not read or does not model,
+      such as a scheduler's plugins or extenders. `notJudged` names it.
+      See docs/reference/other-schedulers.md#limits.
+    """
+
     codes = (
         "scheduling.fitsNow",
         Code.SCHEDULING_FITS,

@@ -56,7 +56,17 @@ class _ResourceFault(NamedTuple):
 
 
 class MissingResourceCheck(Check):
-    """Finds a requested extended resource whose devices are unhealthy, or that no node offers."""
+    """Finds a requested extended resource whose devices are unhealthy, or that no node offers.
+
+    - `scheduling.devicesUnhealthy`: The Pods need devices that are in a node's `capacity`, but not in its
+      `allocatable`.
+    - `scheduling.devicePluginGone`: Nodes are labelled as having the devices, but report none. Or the
+      vendor's driver, plugin or toolkit Pod fails there.
+    - `scheduling.resourceMisspelt`: No node has the requested resource, but some nodes have a resource with a
+      similar name.
+    - `scheduling.resourceAbsent`: No node has the resource or a label for it, and no DeviceClass serves it.
+      If an extender seems to manage the resource, ganger cannot tell.
+    """
 
     codes = (
         "scheduling.devicesUnhealthy",
@@ -305,7 +315,10 @@ def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[s
 
 
 class DeviceClassResourceCheck(Check):
-    """`ganger schedule` refuses Pods that request an extended resource which only a DeviceClass serves."""
+    """`ganger schedule` refuses an extended resource that only a DeviceClass serves.
+
+    Use a ResourceClaimTemplate, or kube-scheduler.
+    """
 
     codes = ("scheduling.resourceOfDeviceClass",)
 
@@ -351,10 +364,10 @@ def _has_device_plugin(state: State, resource: str) -> bool:
 
 
 class KaiGpuMemoryCheck(Check):
-    """Finds Pods that ask KAI for more GPU memory than any node's `nvidia.com/gpu.memory` label shows.
+    """A Pod asks KAI for more `gpu-memory` than any suitable node shows.
 
-    KAI knows the memory of a GPU only from that label. Source: KAI 0.17.0, getNodeGpuMemory and its
-    predicates.
+    KAI knows the memory of a GPU only from the node's label `nvidia.com/gpu.memory`, which may be missing.
+    Source: KAI 0.17.0, getNodeGpuMemory and its predicates.
     """
 
     codes = ("scheduling.gpuMemory",)

@@ -43,6 +43,30 @@ _GATE_CAUSES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, Cau
 
 
 class PodsDoNotFitCheck(Check):
+    """The nodes refuse the Pods.
+
+    - `scheduling.resources`: The nodes that the Pods may use have too little free capacity. `Too many pods`
+      means that a node has reached the kubelet's `maxPods`. If ganger schedules with the policy
+      `kube-scheduler`, it says when the policy `gpu` would have helped.
+    - `scheduling.cordons`: The nodes with enough free capacity are cordoned.
+    - `scheduling.taints`: The nodes with enough free capacity have a taint that the Pods do not tolerate.
+      ganger offers no toleration if the node is being removed, or if the taint reports a fault: Kubernetes
+      sets it for a node's condition, or it has a word such as `unhealthy`, `xid` or `maintenance`. Any other
+      taint may dedicate the nodes, so ganger proposes a toleration, and not its removal.
+    - `scheduling.affinity`: A node selector, a node affinity or a rule about other Pods excludes the nodes.
+    - `scheduling.ports`: A host port is taken on the nodes with enough free capacity.
+    - `scheduling.topology`: No single topology domain has enough free capacity for the group, or a spread
+      constraint cannot be met.
+    - `scheduling.members`: Members of a gang differ in a field that must be equal, such as priority.
+    - `scheduling.volumes`: A PersistentVolumeClaim is missing, unbound or in use, or the nodes with enough
+      free capacity cannot reach its volume. A claim with a wrong class must be created again.
+    - `scheduling.resourceClaims`: No node has free devices that match the claims.
+    - `scheduling.plugin`: A plugin of another package refuses the Pods. See docs/plugins.md.
+    - `scheduling.error`: The attempt ended with an error, which free resources would not fix. If the Pods
+      fit, read the scheduler's log.
+    - `scheduling.preemption`: The Pods fit once Pods of lower priority have been preempted.
+    """
+
     codes = (
         *(f"scheduling.{kind}" for kind in CauseKind if kind not in _GATE_CAUSES),
         Code.SCHEDULING_ERROR,

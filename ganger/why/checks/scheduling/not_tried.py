@@ -24,6 +24,18 @@ from ganger.why.checks.scheduling.unplaced_pods import create_missing_objects_re
 
 
 class NotAttemptedCheck(Check):
+    """The scheduler has not tried the Pods.
+
+    - `scheduling.gates`: Pods have `schedulingGates` that belong to no known queue.
+    - `scheduling.minimum`: A gang has fewer Pods than its minimum, or a tree of groups has too few complete
+      groups.
+    - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
+      See docs/schedule.md#one-rack.
+    - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist.
+    - `scheduling.missingClaim`: A ResourceClaim of a Pod, or its template, does not exist or cannot be used.
+    - `scheduling.inLine`: The Pods wait for ganger's first scheduling attempt.
+    """
+
     codes = (
         Code.SCHEDULING_GATES,
         Code.SCHEDULING_MINIMUM,

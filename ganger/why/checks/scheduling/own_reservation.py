@@ -42,6 +42,21 @@ _LOST_NODES_MESSAGE: Final = (
 
 
 class OwnReservationCheck(Check):
+    """Reports whether the policy `gpu` reserves nodes for the job.
+
+    - `scheduling.holdsNodes`: ganger reserves nodes for this gang.
+      `it has reserved 16 nodes, 12 of them free` means that 12 nodes already have enough free capacity.
+      See docs/reference/gpu-policy.md#holds.
+    - `scheduling.holdsLater`: No nodes are reserved for the gang. It has waited less than `holdAfter`, the
+      jobs in its way are expected to run too long (`holdFactor`), another gang comes first, Pods of higher
+      priority kept taking its nodes, or it would not fit even after the other jobs have ended.
+    - `scheduling.roomKept`: Capacity is reserved for the replacement of a lost member, for the next Pod of a
+      Deployment or StatefulSet, or for the Pods that follow a leader. A gang that has lost Pods keeps its
+      place. See docs/reference/gpu-policy.md#a-job-keeps-its-place.
+    - `scheduling.placeLost`: A gang lost Pods over an hour ago, and has not run for 10 minutes since, so it
+      does not keep its nodes. Its earlier waiting time still counts only if it was evicted or drained.
+    """
+
     codes = (
         "scheduling.holdsNodes",
         Code.SCHEDULING_ROOM_KEPT,

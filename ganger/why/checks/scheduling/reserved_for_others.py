@@ -38,6 +38,13 @@ _NO_LIMIT = 2**31
 
 
 class ReservedForOthersCheck(Check):
+    """Nodes that the Pods could use are reserved for another gang.
+
+    The finding says if an `activeDeadlineSeconds` would let the job start now. Naming the other gang needs
+    the store of `ganger schedule`. In a log from before reservations were logged, the status is `unknown`.
+    See docs/reference/gpu-policy.md#holds.
+    """
+
     codes = (Code.SCHEDULING_HELD_FOR_ANOTHER,)
 
     def run(self, case: Case) -> Iterator[Finding]:

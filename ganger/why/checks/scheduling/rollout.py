@@ -52,6 +52,12 @@ def _set_replicas(size: int, replica_set: Manifest) -> None:
 
 
 class StalledRolloutCheck(Check):
+    """The old Pods of a Deployment stay until new Pods are ready.
+
+    But the new Pods need the capacity or quota of the old Pods, or are too few for their gang. Raise
+    `maxUnavailable` or `maxSurge`, or use `Recreate`.
+    """
+
     codes = ("scheduling.rollout",)
 
     def applies(self, case: Case) -> bool:

@@ -36,6 +36,15 @@ _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
 
 class FitOnceAdmittedCheck(Check):
+    """Looks ahead to the scheduling of all Pods of the job.
+
+    - `scheduling.room`: Says whether all Pods of the job would fit, including Pods that are queued or do not
+      exist yet. The status is `cleared`, `wouldBlock` or `unknown`. It is `blocks` if free capacity is all
+      that the job lacks.
+    - `scheduling.roomByPreemption`: The job's Pods would fit if Pods of lower priority were preempted.
+      Volcano does not preempt for a gang that it has not admitted.
+    """
+
     codes = (Code.SCHEDULING_ROOM, Code.SCHEDULING_ROOM_BY_PREEMPTION)
 
     def applies(self, case: Case) -> bool:

@@ -36,6 +36,11 @@ _BUILT_IN_API_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
 
 
 class AbsentSchedulerCheck(Check):
+    """No Pod with this `schedulerName` was bound or refused since the job was created.
+
+    The scheduler may not be running. After five minutes, the status becomes `blocks`.
+    """
+
     codes = (Code.SCHEDULING_NO_SCHEDULER,)
     tells_equal_jobs_apart = True
 

@@ -28,7 +28,12 @@ _TOLERATE_UNREACHABLE: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
 
 
 class BlockedByTerminatingPodsCheck(Check):
-    """The capacity that the Pods need is used by Pods which were deleted, and do not end."""
+    """The job needs the resources of Pods that are stuck in `Terminating`.
+
+    A Pod is stuck a minute after its grace period, or when the policy `gpu` says so. Check the nodes of these
+    Pods. ganger does not propose `--force`, since the containers may still use the devices. No tested remedy
+    counts on these resources. See docs/reference/gpu-policy.md#when-things-fail.
+    """
 
     codes = ("scheduling.heldByTerminating",)
 
@@ -99,7 +104,11 @@ def _with_unreachable_toleration(pod: Pod) -> Pod:
 
 
 class OwnPodsStuckTerminatingCheck(Check):
-    """A Pod of the job itself was deleted and does not stop, so it is a lost member."""
+    """A Pod of the job is stuck in `Terminating`, and is replaced only once it has ended.
+
+    Its containers may still run. So shut down the machine of an unreachable Node before you delete the Node,
+    or give it the taint `node.kubernetes.io/out-of-service`.
+    """
 
     codes = (Code.SCHEDULING_MEMBER_STUCK,)
 

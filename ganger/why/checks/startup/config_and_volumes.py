@@ -10,7 +10,12 @@ from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describ
 
 
 class MissingConfigMapOrSecretCheck(StartupCheck):
-    """Finds a missing ConfigMap, Secret or key of one, using only the kubelet's messages."""
+    """Finds a missing ConfigMap, Secret or key of one, using only the kubelet's messages.
+
+    - `startup.configMissing`: The kubelet cannot find a ConfigMap, a Secret or a key.
+    - `startup.configInvalid`: Any other `CreateContainerConfigError`, such as `runAsNonRoot` with an image
+      that runs as root.
+    """
 
     codes = ("startup.configMissing", "startup.configInvalid")
 
@@ -48,6 +53,12 @@ class MissingConfigMapOrSecretCheck(StartupCheck):
 
 
 class VolumeNotMountedCheck(StartupCheck):
+    """A bound Pod does not get a volume.
+
+    - `startup.mountFailed`: A Pod has no container yet, and its last warning is a failed mount.
+    - `startup.attachFailed`: A volume cannot be attached, for example because another node has it.
+    """
+
     codes = ("startup.mountFailed", "startup.attachFailed")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:

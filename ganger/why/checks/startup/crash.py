@@ -15,6 +15,13 @@ _RESTARTED: Final = "it was restarted, and has not yet run longer than before th
 
 
 class CrashAtStartCheck(StartupCheck):
+    """A container has failed.
+
+    - `startup.crashed`: Within ten minutes of its start, a container or sidecar exited or was stopped by a
+      probe. During the first restart or replacement, the status is `waits`.
+    - `startup.initFailed`: An init container failed.
+    """
+
     codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:

@@ -22,6 +22,13 @@ _LEADER_ROLES: Final = ("chief", "driver", "head", "launcher", "leader", "master
 
 
 class EndedLeaderCheck(Check):
+    """Pods have outlived their leader or their job.
+
+    - `startup.leaderEnded`: A worker does not run, and its master, launcher, head or whole job has already
+      ended. Read the leader's log: often the program is not distributed.
+    - `startup.podsLeftOver`: The job has succeeded, but some of its Pods still use resources.
+    """
+
     codes = (Code.STARTUP_LEADER_ENDED, "startup.podsLeftOver")
     tells_equal_jobs_apart = True
 

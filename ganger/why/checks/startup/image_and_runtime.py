@@ -39,7 +39,13 @@ _OTHER_PULL_ERROR: Final = ("", "check the name and the tag of the image, and th
 
 
 class RuntimeFailureCheck(StartupCheck):
-    """The container runtime cannot make the sandbox of a Pod, or start one of its containers."""
+    """The container runtime cannot make the sandbox of a Pod, or start one of its containers.
+
+    - `startup.sandboxFailed`: The Pod's sandbox cannot be created, because of the network, the pause image, a
+      RuntimeClass or claimed devices.
+    - `startup.runtimeFailed`: The container runtime cannot create or start a container, or give it its
+      devices. Or a hook fails.
+    """
 
     codes = ("startup.sandboxFailed", "startup.runtimeFailed")
 
@@ -85,6 +91,14 @@ class RuntimeFailureCheck(StartupCheck):
 
 
 class ImageNotPulledCheck(StartupCheck):
+    """The kubelet does not get an image.
+
+    - `startup.imagePull`: An image cannot be pulled, because of a wrong name, missing access, a rate limit, a
+      network fault or a full disk.
+    - `startup.invalidImageName`: The name of an image cannot be parsed.
+    - `startup.imageNeverPulled`: The image is not on the node, and `imagePullPolicy` is `Never`.
+    """
+
     codes = ("startup.imagePull", "startup.invalidImageName", "startup.imageNeverPulled")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:

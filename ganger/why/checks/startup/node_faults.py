@@ -29,7 +29,12 @@ _REJECTIONS: Final = {
 
 
 class RejectedByKubeletCheck(StartupCheck):
-    """Reports Pods that the kubelet of their node has refused to admit, or has evicted."""
+    """Reports Pods that the kubelet of their node has refused to admit, or has evicted.
+
+    - `startup.rejected`: The kubelet did not admit a Pod, for a reason such as `UnexpectedAdmissionError`,
+      `OutOfcpu` or `TopologyAffinityError`.
+    - `startup.evicted`: The kubelet evicted a Pod, and no replacement runs.
+    """
 
     codes = ("startup.rejected", "startup.evicted")
 
@@ -84,7 +89,11 @@ def _template_sets_node_name(case: Case, node: str) -> bool:
 
 
 class LostNodeCheck(StartupCheck):
-    """A Pod is bound to a node on which no kubelet starts it, or whose kubelet no longer reports on it."""
+    """A Pod is bound to a node on which no kubelet starts it, or whose kubelet no longer reports on it.
+
+    - `startup.nodeNotReady`: The Pod's node is not ready, or is unreachable.
+    - `startup.nodeGone`: The Pod's node is not among the Nodes that were read.
+    """
 
     codes = ("startup.nodeNotReady", "startup.nodeGone")
 

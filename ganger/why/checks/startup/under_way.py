@@ -25,7 +25,7 @@ _AWAITED: Final = {
 
 
 class InitContainerRunningCheck(StartupCheck):
-    """Reports Pods that wait for a running init container to end. Sidecars do not count."""
+    """An init container, other than a sidecar, is still running."""
 
     codes = ("startup.initRunning",)
 
@@ -61,6 +61,16 @@ class StartupInProgressCheck(StartupCheck):
     """A Pod is bound, nothing is known to be wrong with it, and it does not run yet.
 
     It takes every Pod that no other check explains, so an unknown fault is never an all-clear.
+
+    - `startup.sidecarNotStarted`: A sidecar has not passed its startup probe, so the containers after it
+      wait.
+    - `startup.pulling`: The kubelet is pulling an image, and has reported no error.
+    - `startup.inHook`: A container's postStart hook has not ended. A record lacks the Event that shows this,
+      and reports `startup.creating`.
+    - `startup.creating`: The kubelet is creating the Pod's containers, or pulling an image.
+    - `startup.noWord`: The Pod is bound, and the kubelet has not reported on it.
+    - `startup.noStatus`: The source has no status of a bound Pod. An audit policy can leave out
+      `pods/status`.
     """
 
     codes = (*_AWAITED, "startup.noStatus")

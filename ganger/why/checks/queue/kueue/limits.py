@@ -45,7 +45,13 @@ _EXCLUDED_BY_JOB: Final = ("nodeSelector", "nodeAffinity")
 
 
 class KueueQuotaCheck(Check):
-    """Finds that no flavor has enough quota, which limit applies, who uses it, and why none is preempted."""
+    """Finds that no flavor has enough quota, which limit applies, who uses it, and why none is preempted.
+
+    - `queue.quotaExceeded`: The queue has too little free quota. Wait for the jobs that use the quota, raise
+      the limit, allow preemption, or use another queue. Kueue reclaims lent quota only for a job that borrows
+      nothing. If the job must borrow another resource, such as cpu, raise the quota of that resource.
+    - `queue.noFlavor`: Every ResourceFlavor excludes the Pods, by its taints, labels or topology.
+    """
 
     codes = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_NO_FLAVOR)
 
@@ -358,7 +364,10 @@ def _no_preemption_clause(
 
 
 class UncoveredResourceCheck(Check):
-    """A Workload requests a resource for which its ClusterQueue has no quota at all."""
+    """The Pods request a resource that is not in the ClusterQueue's `coveredResources`.
+
+    A LimitRange can add such a request.
+    """
 
     codes = ("queue.resourceNotCovered",)
 

@@ -27,7 +27,12 @@ from ganger.why.checks.started import runs_under_other_controller
 
 
 class FinishedOrRemoteWorkloadCheck(Check):
-    """A Workload wants no Pods in this cluster: it has finished, or MultiKueue has sent it to another one."""
+    """A Workload wants no Pods in this cluster: it has finished, or MultiKueue has sent it to another one.
+
+    - `queue.finished`: The Workload has finished. It gets no more Pods.
+    - `queue.sentElsewhere`: MultiKueue has sent the job to the cluster in `status.clusterName`. Ask `why` in
+      that cluster.
+    """
 
     codes = (Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE)
 
@@ -69,10 +74,11 @@ class FinishedOrRemoteWorkloadCheck(Check):
 
 
 class LeftoverWorkloadCheck(Check):
-    """A job has no Workload, and the Workload of an earlier job with its name still exists.
+    """The job has no Workload, and the Workload of an earlier job with the same name still exists.
 
-    Kueue names a Workload `KIND-NAME-HASH`. In early releases the hash lacks the job's uid, so the old
-    Workload has the name that the new one needs. Source: Kueue, jobframework.GetWorkloadNameForOwnerWithGVK.
+    Delete that Workload. In early releases of Kueue, the hash in a Workload's name `KIND-NAME-HASH` lacks the
+    job's uid, so the old Workload has the name that the new Workload needs.
+    Source: Kueue, jobframework.GetWorkloadNameForOwnerWithGVK.
     """
 
     codes = ("queue.leftoverWorkload",)

@@ -40,6 +40,23 @@ _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
 
 
 class WorkloadPreconditionsCheck(Check):
+    """Kueue does not consider a Workload, whatever quota is free.
+
+    - `queue.objectMissing`: A LocalQueue, ClusterQueue, WorkloadPriorityClass, ResourceFlavor or
+      AdmissionCheck that the job needs does not exist.
+    - `queue.stopped`: The LocalQueue or ClusterQueue has a `stopPolicy`.
+    - `queue.namespaceNotSelected`: The ClusterQueue's `namespaceSelector` does not match the job's namespace.
+      A queue without a selector admits no namespace; `{}` admits all namespaces.
+    - `queue.keptOut`: The Workload has the annotation `kueue.x-k8s.io/admission-gated-by`, or is `OnHold` or
+      `WaitingForReplacementPods`.
+    - `queue.backoff`: The Workload was evicted, and waits until `status.requeueState.requeueAt`.
+    - `queue.admissionCheck`: An AdmissionCheck is not `Ready`, or is not active. After a `Retry`, no remedy
+      is marked as tested.
+    - `queue.notJudged`: ganger cannot tell: an object was not read, cohorts form a cycle, or a setting is not
+      modelled. See docs/reference/quota.md#what-is-not-modelled.
+    - `queue.deactivated`: The Workload waits until `spec.active` is true again.
+    """
+
     codes = (
         "queue.objectMissing",
         "queue.stopped",

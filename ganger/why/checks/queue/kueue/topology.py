@@ -20,6 +20,12 @@ from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class KueueTopologyCheck(Check):
+    """No topology domain of the flavor has enough free capacity for the Pods.
+
+    If even an empty domain is too small, more quota or waiting does not help: submit the job with
+    `kueue.x-k8s.io/podset-preferred-topology` instead of the required topology.
+    """
+
     codes = (Code.QUEUE_TOPOLOGY,)
 
     def run(self, case: Case) -> Iterator[Finding]:

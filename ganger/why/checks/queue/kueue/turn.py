@@ -20,7 +20,13 @@ _MAX_NAMED_BLOCKERS = 3
 
 
 class BehindOtherWorkloadCheck(Check):
-    """A Workload waits because of another one that waits: the head of a StrictFIFO queue."""
+    """A Workload waits because of another one that waits: the head of a StrictFIFO queue.
+
+    - `queue.behindAnother`: Another job is ahead in the queue. Under `StrictFIFO`, even a job that can never
+      start blocks the jobs behind it.
+    - `queue.borrowingBlocked`: Kueue keeps idle quota for the head of a `StrictFIFO` queue in the same
+      cohort. Give that queue `BestEffortFIFO`, or `reclaimWithinCohort: Any`.
+    """
 
     codes = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
 
@@ -74,7 +80,11 @@ class BehindOtherWorkloadCheck(Check):
 
 
 class HasQuotaNotAdmittedCheck(Check):
-    """Finds a job that has enough quota, but waits for admission checks, a preemption or Kueue's retry."""
+    """Finds a job that has enough quota, but waits for admission checks, a preemption or Kueue's retry.
+
+    - `queue.hasQuota`: ganger expects Kueue to admit the job in its next cycle.
+    - `queue.preempts`: The job gets its quota once the named jobs are preempted.
+    """
 
     codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
 

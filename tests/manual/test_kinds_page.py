@@ -1,0 +1,32 @@
+"""The tables of docs/reference/kinds.md come from the declarations of the kinds of job."""
+
+from ganger.domain.workloads.jobs.registry import READERS
+from manual.markdown import REFERENCE, table, with_generated
+
+PAGE = REFERENCE / "kinds.md"
+
+
+def as_code(words):
+    return ", ".join(f"`{word}`" for word in words)
+
+
+def kind_row(reader):
+    kind = reader.declared.kind
+    return [kind.name, f"`{kind.group}`", as_code(kind.versions), as_code(kind.short), reader.controller]
+
+
+def test_the_page_of_kinds_is_current(golden_page):
+    declared = [each for reader in READERS for each in (reader.declared, *reader.named_kinds)]
+    unchecked = [[each.name, as_code(each.unchecked)] for each in declared if each.unchecked]
+    parts = {
+        "kinds": table(
+            ["kind", "API group", "versions", "short names", "controller"], map(kind_row, READERS)
+        ),
+        "unchecked": table(["kind", "fields that are not evaluated"], unchecked),
+    }
+    golden_page(PAGE, with_generated(PAGE, parts))
+
+
+def test_the_page_says_which_pods_each_kind_wants():
+    section = PAGE.read_text().partition("## The Pods that a job wants")[2].partition("\n## ")[0]
+    assert [each.declared.name for each in READERS if each.declared.kind.name not in section] == []
