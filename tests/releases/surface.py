@@ -15,7 +15,14 @@ from pkgutil import resolve_name
 import click
 from prometheus_client.parser import text_string_to_metric_families
 
-PYTHON_PAGES = ("testing.md", "plugins.md", "python.md", "reference/testing.md", "reference/python.md")
+PYTHON_PAGES = (
+    "testing.md",
+    "plugins.md",
+    "python.md",
+    "reference/testing.md",
+    "reference/plugins.md",
+    "reference/python.md",
+)
 _IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (.+)$", re.MULTILINE)
 _MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
