@@ -1,4 +1,4 @@
-"""The rights that each route needs. A route without a rule is refused. docs/access.md lists them.
+"""The rights that each route needs. A route without a rule is refused. `make docs` lists them.
 
 A rule reads only the request, never the cluster. So deleted objects and past moments are checked like all
 others, and a refusal does not reveal whether an object exists.

@@ -22,8 +22,8 @@ from support.commands.deployed import (
     mount_certificate,
 )
 
-PAGE = (REPO / "docs" / "operate.md").read_text()
-OVERLAY, OPENSHIFT, RESTORE = re.findall(r"```yaml\n((?:resources|patches):.*?)```", PAGE, re.DOTALL)
+PAGES = "".join((REPO / "docs" / name).read_text() for name in ("operate.md", "upgrade.md"))
+OVERLAY, OPENSHIFT, RESTORE = re.findall(r"```yaml\n((?:resources|patches):.*?)```", PAGES, re.DOTALL)
 each_recorder = pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
 each_variant = pytest.mark.parametrize("folder", [*VARIANTS, SCHEDULER], ids=lambda folder: folder.name)
 
@@ -149,7 +149,7 @@ def _write_overlay(text: str, base: Path, folder: Path) -> None:
 
 
 def test_the_commands_of_the_docs_parse() -> None:
-    commands = re.findall(r"(?:-- |`)ganger ([^`<>\n]+)", PAGE)
+    commands = re.findall(r"(?:-- |`|\n    )ganger (?:--store \S+ )?([^`<>\n]+)", PAGES)
     assert len(commands) > 3
     for command in commands:
         _parsed(command.split())

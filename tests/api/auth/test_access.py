@@ -38,7 +38,7 @@ def _example_path(path: str) -> str:
 
 def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
     missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules_by_route().keys()
-    assert not missing, "add them to api/auth/rules.py and docs/access.md"
+    assert not missing, "add them to api/auth/rules.py, and run `make docs`"
 
 
 @pytest.mark.sampled(every=3)
