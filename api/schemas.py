@@ -63,7 +63,7 @@ _HIDDEN_SCHEMA: Final = {
 }
 
 
-def _schemas_with_descriptions(roots: Sequence[type]) -> dict[str, Schema]:
+def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
     """Return JSON schemas by name for the given and all nested structs, with docstrings as descriptions."""
     _, schemas = msgspec.json.schema_components(roots, ref_template=REFERENCE)
     for schema in schemas.values():
@@ -212,21 +212,23 @@ class ObjectList(AnswerBody):
 
 
 class AttemptPage(AnswerBody):
-    """Attempts, newest first; `next` is the `before` of the next page, None on the last one."""
+    """A page of scheduling attempts."""
 
     items: list[LogItem]
+    """The events `GroupAttempted` and `Advised`, the newest first."""
     next: int | None
+    """The `before` of the next page. None on the last page."""
 
 
 class AttemptRecord(AnswerBody):
-    """An attempt and the events of its decision, in one batch.
-
-    `findings` is the earlier attempt that `payload.sameAs` refers to; None if there is none.
-    """
+    """A scheduling attempt and its decision."""
 
     attempt: LogItem
+    """The event `GroupAttempted` or `Advised`."""
     decided: list[LogItem]
+    """The other events of the attempt's batch, such as bindings and evictions."""
     findings: LogItem | None
+    """The earlier attempt that `payload.sameAs` refers to, which has the findings. None without it."""
 
 
 class Head(AnswerBody):
@@ -249,6 +251,7 @@ class State(AnswerBody):
     position: int
     time: str
     hash: str
+    """The hash of the event at `position`."""
     objects: dict[str, list[Object]]
     queue: QueueListing
 
@@ -296,14 +299,14 @@ _ANSWERS: Final = (
 
 def response_schemas() -> dict[str, dict[str, Any]]:
     """Return the OpenAPI schemas of all API responses and their nested types, by name."""
-    found = _schemas_with_descriptions(_ANSWERS)
+    found = described_schemas(_ANSWERS)
     del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
     stored = {LoggedEvent.__name__: EVENT}
-    sent = {name: _mark_defaults_as_required(_rename_refs(schema, stored)) for name, schema in found.items()}
+    sent = {name: mark_defaults_as_required(_rename_refs(schema, stored)) for name, schema in found.items()}
     return sent | _event_schemas(sent[EVENT], taken=sent)
 
 
-def _mark_defaults_as_required(schema: dict[str, Any]) -> dict[str, Any]:
+def mark_defaults_as_required(schema: dict[str, Any]) -> dict[str, Any]:
     """Mark the fields with a default as required: responses always have them."""
     fields: Mapping[str, dict[str, Any]] = schema.get("properties", {})
     always = {*schema.get("required", ()), *(name for name, each in fields.items() if "default" in each)}
@@ -356,7 +359,7 @@ def _event_schemas(envelope: Schema, taken: Container[str]) -> dict[str, Schema]
     `envelope` is the schema of `Envelope`. A payload's schema is named after its class, with the suffix
     `Payload` if a response schema already has that name.
     """
-    parts = _schemas_with_descriptions(list(PAYLOADS.values()))
+    parts = described_schemas(list(PAYLOADS.values()))
     names = {name: f"{name}Payload" if name in taken else name for name in parts}
     schemas = {
         names[name]: _stored_payload_schema(_rename_refs(schema, names)) | {"title": names[name]}

@@ -36,7 +36,7 @@ class ObjectToDelete(RequestBody, extra="forbid"):
 
 
 class NodesToAdd(RequestBody, extra="forbid"):
-    """New nodes like an existing one."""
+    """`count` new nodes, which are copies of the node with the name `like`."""
 
     count: int
     like: str

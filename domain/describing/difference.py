@@ -44,37 +44,43 @@ class FieldChange(DifferencePart, frozen=True, kw_only=True):
 
 
 class ObjectChange(DifferencePart, frozen=True, kw_only=True):
-    """A change of the object `Kind/namespace/name`.
-
-    `change` is `created`, `deleted`, `replaced` (by a new object with the same name) or `changed`. `group` is
-    the key of a Pod's PodGroup.
-    """
+    """A change of one object."""
 
     object: str
+    """The subject of the object."""
     change: str
+    """`created`, `deleted`, `replaced` (by a new object with the same name) or `changed`."""
     group: str | None = None
+    """The key of a Pod's PodGroup."""
     fields: tuple[FieldChange, ...]
+    """The values that differ."""
 
 
 class QueueChange(DifferencePart, frozen=True, kw_only=True):
-    """An entity that changed its queue state or was tried; `before` or `after` is None where it did not
-    wait."""
+    """A group or single Pod that changed its queue state, or was tried."""
 
     entity: str
     before: str | None
+    """The earlier queue state. None if it did not wait."""
     after: str | None
+    """The later queue state. None if it did not wait."""
     attempts_before: int
     attempts_after: int
 
 
 class StateDifference(DifferencePart, frozen=True, kw_only=True):
-    """What is different at `until` and at `since`: objects by kind and key, queue states by entity."""
+    """The differences between two states of a cluster."""
 
     since: LogMoment = msgspec.field(name="from")
+    """The state before the changes."""
     until: LogMoment = msgspec.field(name="to")
+    """The state after the changes."""
     objects: tuple[ObjectChange, ...]
+    """The objects that differ, sorted by kind and key."""
     lanes: tuple[QueueChange, ...]
+    """The changes in the scheduling queue, sorted by entity."""
     configuration: tuple[FieldChange, ...]
+    """The scheduler's settings that differ."""
 
     @property
     def same(self) -> bool:

@@ -21,38 +21,39 @@ BINDING = "binding"
 
 
 class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """An entity in the queue; times are RFC 3339.
-
-    `place` is its place among those with the same queue state, 1 for the first. `pods` counts its pending
-    Pods. It waits `since` it was created, not since its last attempt. In an observed cluster, `attempts` are
-    those that the scheduler tells, 0 if it does not. `due` is the end of its backoff, None in other queue
-    states. In a wide listing, `held_by` are the gangs and single Pods that use what it lacks, the largest
-    first, and `overtaken_by` those that were created later and started first, the last one first.
-    """
+    """A group or single Pod in the scheduling queue."""
 
     entity: str
     lane: str
+    """The queue state: `active`, `backoff`, `unschedulable`, `gated`, `incomplete` or `binding`."""
     place: int
+    """The place among the entries with the same queue state, counted from 1."""
     priority: int
     pods: int
+    """How many of its Pods are pending."""
     attempts: int
+    """How often it was tried. For another scheduler, the count that this scheduler reports, or 0."""
     since: str
+    """When it began to wait, in RFC 3339. An attempt does not change this time."""
     due: str | None
+    """When its backoff ends, in RFC 3339. None in other queue states."""
     waits_for: str
+    """What must happen before its next attempt, in words."""
     held_by: tuple[str, ...] | UnsetType = UNSET
+    """In a wide listing, the gangs and single Pods that use what it lacks, the largest first."""
     overtaken_by: tuple[str, ...] | UnsetType = UNSET
+    """In a wide listing, the younger gangs and single Pods that started first, the latest first."""
 
 
 class QueueListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Everything that waits at `position` and `time`, by queue state, in the order in which it is tried.
-
-    `not_watched` has a sentence for each gap of a record that the moment is in.
-    """
+    """The scheduling queue at one point in time."""
 
     position: int
     time: str
     waiters: tuple[QueuedEntity, ...]
+    """The waiting groups and single Pods, by queue state, in the order in which they are tried."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each gap of the record at that time."""
 
 
 def list_queue(state: State, now: int) -> QueueListing:

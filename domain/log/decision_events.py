@@ -291,7 +291,7 @@ class VolumeChosen(Fact, frozen=True, kw_only=True):
 
 
 class DevicesAllocated(Fact, frozen=True, kw_only=True):
-    """A ResourceClaim got devices."""
+    """A ResourceClaim got devices. For extended resources, a ResourceClaimAdded comes before it."""
 
     allocation: msgspec.Raw
     """The `status.allocation` of the claim."""
@@ -311,7 +311,7 @@ class ClaimReserved(Fact, frozen=True, kw_only=True):
 
 
 class DevicesDeallocated(Fact, frozen=True, kw_only=True):
-    """The scheduler took the devices from the unused ResourceClaim `claim`, so that it can get others."""
+    """An unused ResourceClaim lost its devices: they kept a Pod off a node, or its Pods' bindings failed."""
 
     claim: str
     """The key of the ResourceClaim, `namespace/name`."""
@@ -375,9 +375,10 @@ class HeldRoom(Fact, frozen=True, kw_only=True):
 
 
 class NodesHeld(Fact, frozen=True, kw_only=True):
-    """A refused entity reserves capacity, in place of what it reserved before.
+    """Under the policy `gpu`, a refused entity reserves capacity, in place of what it reserved before.
 
-    Comes after the GroupAttempted of its batch.
+    Comes after the GroupAttempted of its batch. A hold also ends, without this event, when the entity starts,
+    preempts, is gated or is deleted.
     """
 
     entity: str

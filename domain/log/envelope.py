@@ -54,7 +54,7 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, rename={"kind": "type"
     position: int
     """The number of the event in the log: 1, 2, 3 and so on, without gaps."""
     subjects: tuple[str, ...]
-    """The objects that the event is about, sorted: `Kind/namespace/name` or `Kind/name`."""
+    """What the event is about, sorted and without duplicates: `Kind/namespace/name` or `Kind/name`."""
     kind: str
     """The type of the event. It decides which fields the payload has."""
     version: int

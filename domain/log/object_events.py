@@ -96,7 +96,11 @@ class PodAdded(Fact, frozen=True, kw_only=True):
 
 
 class PodUpdated(Fact, frozen=True, kw_only=True):
-    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began."""
+    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began.
+
+    In the log of a real cluster, an event without `object`, `status`, `spared` or `wait` moves the Pod to
+    another `group`.
+    """
 
     deletion: Deletion | None = None
     """Set if the deletion of the Pod began."""

@@ -53,15 +53,14 @@ BOUND_EVENT_TYPES = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__n
 
 
 class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """An event in the history of an object; `summary` describes it in one line.
-
-    `at` is RFC 3339. The other fields are as in the log.
-    """
+    """An event in the history of an object. Fields without a description are as in the log."""
 
     position: int
     at: str
+    """When the event was appended, in RFC 3339."""
     type: str
     summary: str
+    """What happened, in one line."""
     actor: str
     cause: int | None
     batch: int

@@ -45,24 +45,21 @@ UNSCHEDULABLE: Final = "unschedulable"
 
 
 class AttemptInTime(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """An attempt at `position`; `outcome` is `scheduled`, `unschedulable`, `error` or `waitingOnPreemption`.
-
-    In an observed cluster, it is what its scheduler was seen to do.
-    """
+    """A scheduling attempt. In a recorded cluster, it is what its scheduler was seen to do."""
 
     position: int
     time: str
     outcome: str
+    """`scheduled`, `unschedulable`, `error` or `waitingOnPreemption`."""
 
 
 class NodesHeld(Holder, frozen=True, kw_only=True):
-    """Pods which had nodes that the object waited for, `since` they started `until` they ended.
-
-    `until` is None if they still had them at the end. They waited themselves since they were `created`.
-    """
+    """Pods that ran on the nodes that the object waited for."""
 
     created: str
+    """When these Pods were created, and so began their own wait, in RFC 3339."""
     until: str | None
+    """When they ended, in RFC 3339. None if they still ran at the end of the period."""
 
 
 class WaitHistory(NamedTuple):

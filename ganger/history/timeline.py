@@ -55,26 +55,23 @@ class TimelinePart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class ResourceInTime(TimelinePart, frozen=True, kw_only=True):
-    """Whole numbers in base units: cpu in millicores, memory in bytes, devices as counts.
-
-    `allocatable` is what all nodes have, `in_use` what the Pods on them request, and `waiting` what pending
-    Pods request.
-    """
+    """Amounts in base units: cpu in millicores, memory in bytes, devices as counts."""
 
     allocatable: int
+    """What all nodes offer."""
     in_use: int
+    """What the Pods on nodes request."""
     waiting: int
+    """What pending Pods request."""
 
 
 class GpusInTime(TimelinePart, frozen=True, kw_only=True):
-    """GPUs in cards, as `report` counts them: with claims, and with a slice as its share of a card.
-
-    `waiting` is what jobs request and lack, also without Pods, unless a user has suspended them.
-    """
+    """GPUs in cards, as `report` counts them: with claims, and with a slice as its share of a card."""
 
     allocatable: int | float
     in_use: int | float
     waiting: int | float
+    """What jobs request and lack, also jobs without Pods, unless a user has suspended them."""
 
 
 class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
@@ -85,18 +82,18 @@ class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
 
 
 class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
-    """The cluster at `time` (RFC 3339), as of `position`. `resources` has cpu, memory and all extended
-    resources, such as `nvidia.com/gpu`, which the cluster offers at some moment of the answer.
-
-    `gpus` is left out for a user who does not see all namespaces, and if `notes` say so.
-    """
+    """One sample of a cluster."""
 
     position: int
     time: str
     resources: dict[str, ResourceInTime]
+    """By name: cpu, memory, and each extended resource that the cluster offers in some sample."""
     gangs: RunningAndWaiting
+    """How many gangs run and wait."""
     pods: RunningAndWaiting
+    """How many Pods run and wait."""
     gpus: GpusInTime | UnsetType = UNSET
+    """Left out for a user who does not see all namespaces, and if the timeline's `notes` say so."""
 
     @property
     def gpus_differ_from_resources(self) -> bool:
@@ -111,22 +108,26 @@ class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
 
 
 class Timeline(TimelinePart, frozen=True, kw_only=True):
-    """A cluster at `moments`, which are `step_seconds` apart except for the last one, the end.
-
-    With `object`, also what happened to a gang or Pod meanwhile: its newest `attempts`, and in `held` which
-    jobs had the nodes that it waited for, from when to when. `more_attempts` and `more_held` count those that
-    are left out. `waiting_since` is when that wait began. `notes` name gaps, and what is not counted.
-    """
+    """The use of a cluster over time, and what happened to one gang or Pod meanwhile."""
 
     step_seconds: int
+    """The time between two samples. The last sample is at the end of the period, and can be closer."""
     moments: tuple[TimelineMoment, ...]
+    """The samples, the oldest first."""
     object: str | None = None
+    """The subject of the gang or Pod that was asked about, or None."""
     attempts: tuple[AttemptInTime, ...] = ()
+    """The newest 1,000 scheduling attempts of `object`."""
     more_attempts: int = 0
+    """How many attempts are left out."""
     held: tuple[NodesHeld, ...] = ()
+    """The 100 largest jobs that were on suitable nodes while `object` waited."""
     more_held: int = 0
+    """How many of these jobs are left out."""
     waiting_since: str | None = None
+    """When that wait began, in RFC 3339."""
     notes: tuple[str, ...] = ()
+    """Sentences about gaps of the record, and about what is not counted."""
 
 
 class _Span(NamedTuple):

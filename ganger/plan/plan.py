@@ -61,16 +61,20 @@ def run_name_of(run: RunFigures) -> RunName:
 
 
 class RecordedWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """How long the jobs waited in the real cluster."""
+
     jobs: int
     never_started: int
     wait_seconds: WaitSeconds
     groups: tuple[GroupWaits, ...] = ()
+    """The waits of each namespace, queue or size. The JSON has them only with `--by`."""
 
 
 class GoalRecordedWaits(RecordedWaits, frozen=True, kw_only=True, rename="camel"):
-    """The real waits of all jobs, plus (`counted`) those of the jobs that the wait goal is about."""
+    """The real waits, in a plan with `--goal`."""
 
     counted: SetWaits
+    """The real waits of the jobs that the goal counts."""
 
 
 class UnchangedCluster(NamedTuple):
@@ -81,20 +85,22 @@ class UnchangedCluster(NamedTuple):
 
 
 class CapacityPlan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The result of `ganger plan`: its simulations, sorted by nodes, policy and queues, and its verdicts.
-
-    `left_out` counts excluded jobs by reason. `not_modelled` lists what is not simulated. A plan is not
-    `complete` if it was interrupted. `already_running` counts the jobs that ran when the load begins. They
-    use capacity, and have no wait.
-    """
+    """The result of `ganger plan`."""
 
     recorded: RecordedWaits | None
+    """The real waits, or None if the source has none. With `--goal`, a GoalRecordedWaits."""
     runs: tuple[RunFigures, ...]
+    """The simulations, sorted by nodes, policy and queues. With `--goal`, each is a GoalRun."""
     enough: tuple[GoalVerdict, ...]
+    """With `--goal`, the number of nodes for each policy and set of queues."""
     left_out: dict[str, int]
+    """How many jobs are not simulated, by reason."""
     not_modelled: tuple[str, ...]
+    """What the simulations do not model."""
     complete: bool
+    """False if the plan was interrupted."""
     already_running: int = 0
+    """How many jobs ran when the period began. They use capacity, and have no wait."""
 
     def as_json(self, *, with_groups: bool) -> dict[str, Any]:
         whole: dict[str, Any] = msgspec.to_builtins(self)

@@ -10,12 +10,13 @@ from ganger.report.totals import NO_QUEUE, SIZES, gpu_size_bucket, percentile
 
 
 class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):
-    """Wait statistics of started jobs, to the millisecond. `gpu_weighted` counts a job once per GPU."""
+    """The waits of the jobs that started, in seconds with three decimals."""
 
     mean: float = 0
     p95: float = 0
     max: float = 0
     gpu_weighted: float = 0
+    """The mean in which a job counts once for each of its GPUs."""
 
 
 class GroupWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -66,15 +67,14 @@ def summarize_waits(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
 
 
 class PodWaits(msgspec.Struct, frozen=True, rename="camel"):
-    """The waits of Pods after their job's start. `stranded` counts jobs with a Pod that never got a node.
-
-    `max` is the longest wait, in seconds, of such a Pod that got a node.
-    `job` names the first stranded job, or else the job with that wait.
-    """
+    """The waits of Pods after their job's start."""
 
     stranded: int = 0
+    """How many jobs have a Pod that never got a node."""
     max: float = 0
+    """The longest wait of a Pod that did get a node, in seconds."""
     job: str | None = None
+    """The first stranded job, or else the job with the longest wait."""
 
 
 class PodWaitTracker:

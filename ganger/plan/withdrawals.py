@@ -9,10 +9,11 @@ from ganger.domain.kube.times import SECOND
 
 
 class Withdrawn(msgspec.Struct, frozen=True):
-    """The count of `jobs` that were deleted before they started, and their longest wait in seconds."""
+    """The jobs that were deleted before they started."""
 
     jobs: int = 0
     max: float = 0
+    """Their longest wait, in seconds."""
 
 
 class Withdrawals:

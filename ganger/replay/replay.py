@@ -128,67 +128,76 @@ class ArchivedLog:
 
 
 class FieldDifference(msgspec.Struct, frozen=True, rename="camel"):
-    """A field that differs: its path in the payload, and both values as JSON, None where it is missing.
-
-    The path `(type)` stands for the type of the event.
-    """
+    """A field that differs between the log and the repeated decision."""
 
     path: str
+    """The path of the field in the payload. `(type)` stands for the type of the event."""
     recorded: str | None
+    """The value in the log, as JSON. None if it is missing."""
     decided: str | None
+    """The value in the repeated decision, as JSON. None if it is missing."""
 
 
 class Divergence(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The first event that differs from the repeated decision. `recorded` and `decided` are the payloads.
-
-    `attempt` is the position of the attempt, `entity` what was tried, and `snapshot` the position of the
-    State for the decision; both are None if the attempt is missing. `overtaken` is the position of an event
-    after which the decision should not have been committed, if that is the error. With `claims_unknown`,
-    pending Pods have claims, but the log has no object about volumes or devices yet. All logs from before
-    ganger judged those are like that. `scheduler` made the recorded decision; with `earlier_rules`, that was
-    before the rules of this program.
-    """
+    """The first event that differs from the repeated decision."""
 
     position: int
     attempt: int
+    """The log position of the scheduling attempt."""
     entity: str | None = None
+    """The Pod or group that was tried. None if the attempt is missing."""
     snapshot: int | None = None
+    """The log position whose state the decision is based on. None if the attempt is missing."""
     overtaken: int | None = None
+    """If the decision was out of date when it was committed, the position of the event that made it so."""
     claims_unknown: bool = False
+    """Whether pending Pods have claims, but the log has no object about volumes or devices yet. All logs from
+    before ganger checked claims are like that."""
     scheduler: str | None = None
+    """The program that made the logged decision."""
     earlier_rules: bool = False
+    """Whether `scheduler` had earlier scheduling rules than this program."""
     recorded: msgspec.Raw | None
+    """The payload in the log, or None."""
     decided: msgspec.Raw | None
+    """The payload of the repeated decision, or None."""
     differences: tuple[FieldDifference, ...]
+    """The fields in which the two payloads differ."""
 
 
 class BadSnapshot(msgspec.Struct, frozen=True, rename="camel"):
-    """A snapshot of the store that differs from the State at its position; it can be deleted safely."""
+    """A snapshot of the store that differs from the state at its position. It can be deleted safely."""
 
     position: int
     fault: str
+    """What is wrong with the snapshot."""
 
 
 class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """What a replay found; `same` if every decision and every snapshot is the same.
-
-    `elsewhere` counts attempts of schedulers with other rules, `versions`, which are only repeated on
-    request.
-    `unseen` counts attempts that were based on a State before the log begins. `snapshots` counts those that
-    were compared.
-    """
+    """What a replay found."""
 
     same: bool
+    """Whether every repeated decision and every compared snapshot is the same as in the log."""
     events: int
+    """How many events were replayed."""
     begins_after: int = 0
+    """The position before the first event. It is above 0 for a window or a pruned log."""
     head_hash: str
+    """The hash of the last event that was checked."""
     attempts: int
+    """How many scheduling attempts were repeated."""
     elsewhere: int = 0
+    """How many attempts were made by other rules, and are repeated only with `--against-current`."""
     versions: tuple[str, ...] = ()
+    """The programs that made the attempts in `elsewhere`."""
     unseen: int = 0
+    """How many attempts cannot be repeated, because they are based on a state before the log begins."""
     snapshots: int = 0
+    """How many snapshots of the store were compared."""
     bad_snapshots: tuple[BadSnapshot, ...] = ()
+    """The snapshots that differ."""
     divergence: Divergence | None = None
+    """The first difference from the log, or None."""
 
 
 def replay(

@@ -24,21 +24,25 @@ class OutcomeDifference(WhatIfPart, frozen=True, kw_only=True):
 
 
 class JobDifference(WhatIfPart, frozen=True, kw_only=True):
-    """A job with the `entities` that differ. All numbers count Pods of those.
-
-    A drain has `evicted` some, and nothing replaces `lost` of them. With the change, `placed` Pods get other
-    `nodes` than without it, and `waiting` Pods get none. `because` says why, for a job that was drained.
-    """
+    """A job that the change affects. All numbers count the Pods of `entities`."""
 
     job: str
     effect: JobEffect
+    """What the change does to the job. `spared` means that it is preempted only without the change."""
     entities: tuple[str, ...]
+    """The job's groups and single Pods whose result differs."""
     evicted: int
+    """How many Pods a drain evicted."""
     lost: int
+    """How many of the evicted Pods are not replaced."""
     placed: int
+    """How many Pods get a node that they do not have without the change."""
     nodes: tuple[str, ...]
+    """The nodes of the `placed` Pods."""
     waiting: int
+    """How many Pods get no node with the change."""
     because: str | None = None
+    """For a job that was drained, why its Pods wait."""
 
 
 def map_entities_to_jobs(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:

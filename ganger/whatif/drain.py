@@ -35,27 +35,28 @@ _TEMPLATE_METADATA: Final = ("annotations", "labels", "namespace", "ownerReferen
 
 
 class DrainedPod(WhatIfPart, frozen=True, kw_only=True):
-    """A Pod of `job` that was evicted from `node`. If it is `replaced`, the new Pod has the same name."""
+    """A Pod that a drain evicted."""
 
     pod: str
     job: str
     node: str
     replaced: bool
+    """Whether a new Pod replaces it. In the simulation, the new Pod has the same name."""
 
 
 class DrainOutcome(WhatIfPart, frozen=True, kw_only=True):
-    """`ignored` counts the DaemonSet Pods and mirror Pods, which stay.
-
-    `below_minimum` are the gangs of which too few members kept running, even if only for a moment.
-    `unfinished` says what holds the drain where the simulation was stopped. `unread_budgets` is true for an
-    observed cluster of which no PodDisruptionBudget was read.
-    """
+    """The result of draining nodes."""
 
     evicted: tuple[DrainedPod, ...]
+    """The Pods that the drain evicted."""
     ignored: int
+    """How many DaemonSet Pods and mirror Pods stay on the nodes."""
     below_minimum: tuple[BelowMinimum, ...]
+    """The gangs of which too few members kept running, even if only for a moment."""
     unfinished: str
+    """What still blocked the drain when the simulation stopped."""
     unread_budgets: bool
+    """True for a real cluster of which no PodDisruptionBudget was read."""
 
 
 class Drain:

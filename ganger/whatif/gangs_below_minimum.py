@@ -10,16 +10,18 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 
 
 class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
-    """A gang with fewer members than `minimum`, its minCount or, for a composite, minGroupCount.
+    """A gang with too few members.
 
-    It has `members` without the change, and `left` of them with it. Pods count that run, wait or have
-    succeeded, and groups that have their own minimum.
+    A Pod counts if it runs, waits or has succeeded. A child group counts if it has its own minimum.
     """
 
     group: str
     minimum: int
+    """Its `minCount`, or the `minGroupCount` of a composite."""
     members: int
+    """How many members it has without the change."""
     left: int
+    """How many of these members it has with the change."""
 
 
 def gangs_dropped_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:

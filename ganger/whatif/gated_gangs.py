@@ -14,18 +14,19 @@ _MAX_GANGS: Final = 100
 
 
 class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
-    """A gang that `system` holds, and what room there is for it alone at the end of both forks.
-
-    `room` is that with the change, as in `3 Pods fit on n1, n2`; empty if there is none, or if `unknown` says
-    why ganger cannot tell.
-    """
+    """A gang that another system keeps waiting, and whether it alone would fit at the end of each fork."""
 
     group: str
     system: str
+    """The system that keeps the gang waiting."""
     room_without: str
+    """As `room`, but without the change."""
     room: str
+    """Where it fits with the change, as in `3 Pods fit on n1, n2`. Empty if nowhere, or if `unknown`."""
     unknown_without: str
+    """As `unknown`, but without the change."""
     unknown: str
+    """Why ganger cannot tell whether it fits with the change. Empty if ganger can tell."""
 
     @property
     def affected(self) -> bool:

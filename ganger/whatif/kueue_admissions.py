@@ -23,24 +23,28 @@ from ganger.worker.batch import RequestOutcome
 
 
 class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):
-    """A Workload of Kueue with the change; `workload` is `namespace/name`, and `job` its owner.
-
-    `reserved` says whether it has quota, and `fits` whether its Pods then get nodes. Each is None if ganger
-    cannot tell, and `because` says why, or why they do not fit. `flavors` and `counts` are by pod set.
-    `victims` has Kueue's reason for each Workload that it preempts, and `evicted` that for its own eviction.
-    """
+    """What happens to a Workload of Kueue with the change."""
 
     workload: str
+    """The key of the Workload, `namespace/name`."""
     job: str | None
+    """The owner of the Workload, or None."""
     reserved: bool | None
+    """Whether it has quota. None if ganger cannot tell."""
     cluster_queue: str | None = None
     flavors: Mapping[str, Mapping[str, str]] = {}
+    """For each pod set, the flavor of each resource."""
     counts: Mapping[str, int] = {}
+    """For each pod set, the number of Pods."""
     victims: Mapping[str, str] = {}
+    """Kueue's reason for each Workload that it preempts."""
     evicted: str | None = None
+    """If it is evicted itself, Kueue's reason."""
     preempted_by: str | None = None
     fits: bool | None = None
+    """Whether its Pods get nodes once it has quota. None if ganger cannot tell."""
     because: str = ""
+    """Why ganger cannot tell, or why the Pods do not fit."""
 
 
 class AdmissionComparison:

@@ -46,12 +46,13 @@ _NO_LOSS: Final = (0, 0, 0)
 
 
 class AffectedJob(WhatIfPart, frozen=True, kw_only=True):
-    """A gang or single Pod in both forks. The change itself deletes `deleted_pods` of its running Pods."""
+    """A gang or single Pod, without and with the change."""
 
     job: str
     without: JobCourse
     changed: JobCourse = msgspec.field(name="with")
     deleted_pods: int
+    """How many of its running Pods the change itself deletes."""
 
     @property
     def loss(self) -> tuple[int, int, int]:
@@ -73,28 +74,36 @@ class ComparedMoment(WhatIfPart, frozen=True, kw_only=True):
 
 
 class TriedHelp(WhatIfPart, frozen=True, kw_only=True):
-    """The effects of a change that helps `object`, from `fork` to `until`.
-
-    `complete` is false if the simulation reached its limit. A start is None if there is none until then.
-    `own` is the job of the object, and `resource` the scarcest one that it requests. `gains` and `losses` are
-    other jobs, the most affected first. The change is: use `configuration`, `delete`, then `apply`.
-    """
+    """The effects of a remedy. Its steps are `configuration`, `delete` and `apply`, in this order."""
 
     object: str
+    """The subject of the object that the remedy is for."""
     change: HelpfulChange
     fork: LogMoment
+    """The point in time at which the simulation begins."""
     until: str
+    """The simulated time at which it ends, in RFC 3339."""
     complete: bool
+    """False if the simulation reached its limit."""
     start_without: StartInFork | None
+    """The object's start without the change. None if it does not start before `until`."""
     start_with: StartInFork | None
+    """The object's start with the change. None if it does not start before `until`."""
     own: AffectedJob
+    """The job of the object."""
     gains: tuple[AffectedJob, ...]
+    """The other jobs that gain, the most affected first."""
     losses: tuple[AffectedJob, ...]
+    """The other jobs that lose, the most affected first."""
     resource: str
+    """The scarcest resource that the object's job requests."""
     moments: tuple[ComparedMoment, ...]
     configuration: dict[str, Any] | None
+    """The KubeSchedulerConfiguration that the remedy sets, or None."""
     delete: tuple[str, ...]
+    """The objects that the remedy deletes."""
     apply: tuple[dict[str, Any], ...]
+    """The manifests that the remedy applies."""
 
 
 class RemedySimulator:

@@ -21,18 +21,21 @@ _MOST_DIAGNOSES: Final = 20
 
 
 class StillWaiting(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod that the change does not start; `because` is the main cause, if there is one."""
+    """A group or single Pod that the change does not start."""
 
     entity: str
     verdict: str
     because: str | None
+    """The main cause in words, or None."""
 
 
 class WaitingForCause(WhatIfPart, frozen=True, kw_only=True):
-    """Jobs that wait for one cause. `because` is about the first. `code` is None if it was not looked up."""
+    """Jobs that wait for one cause."""
 
     code: str | None
+    """The code of the cause. None for the jobs that were not examined."""
     because: str
+    """The cause of the first job, in words."""
     jobs: tuple[str, ...]
 
 

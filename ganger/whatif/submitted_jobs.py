@@ -12,39 +12,43 @@ from ganger.why.answer.explanation import HelpfulChange
 
 
 class DryRun(WhatIfPart, frozen=True, kw_only=True):
-    """Whether the API server was `asked` about the manifests. Objects are named as `Kind/namespace/name`.
-
-    `unchecked` says why the server has not judged an object, and `warnings` are those of the server.
-    """
+    """What the API server says of the manifests. Objects are named as `Kind/namespace/name`."""
 
     asked: bool = False
+    """Whether the API server was asked."""
     accepted: tuple[str, ...] = ()
+    """The objects that it accepted."""
     unchecked: Mapping[str, str] = {}
+    """For each object that it has not checked, the reason."""
     warnings: Mapping[str, tuple[str, ...]] = {}
+    """Its warnings, by object."""
 
 
 NOT_ASKED: Final = DryRun()
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
-    """A job of the change. `starts` is None if ganger cannot tell, and `not_judged` then says why.
-
-    The first of `findings` is the headline. `assumed` are sentences on what the cluster is taken to do.
-    `would_help` and `would_help_cut_off` are as for `why`, if it would not start. `listed_as` are the groups
-    and Pods by which the other lists of the answer name it. `warnings` are about its manifest.
-    """
+    """A job among the manifests of the change."""
 
     kind: str
     namespace: str
     name: str
     starts: bool | None
+    """Whether the job would start. None if ganger cannot tell."""
     findings: tuple[ShownFinding, ...]
+    """What ganger finds for the job. The first finding is the headline."""
     not_judged: str = ""
+    """If `starts` is None, the reason."""
     assumed: tuple[str, ...] = ()
+    """Sentences about what the cluster is assumed to do."""
     would_help: tuple[HelpfulChange, ...] = ()
+    """If the job would not start, the remedies, as for `why`."""
     would_help_cut_off: bool = False
+    """Whether the search for remedies ended at its limit."""
     listed_as: tuple[str, ...] = ()
+    """The groups and Pods by which the other lists of the answer name the job."""
     warnings: tuple[str, ...] = ()
+    """Warnings about its manifest."""
 
     @property
     def subject(self) -> str:

@@ -64,74 +64,86 @@ Change = Callable[[Cluster], Sequence[RequestOutcome]]
 
 
 class UnjudgedStart(WhatIfPart, frozen=True, kw_only=True):
-    """A group or single Pod that has room with the change. Objects of the `unread` kinds may refuse it.
-
-    `said` are reasons of its scheduler which ganger does not find even without the change.
-    """
+    """A group or single Pod that fits with the change, but may still be refused."""
 
     entity: str
     unread: tuple[str, ...]
+    """The kinds that were not read, and whose objects may refuse it."""
     said: tuple[str, ...] = ()
+    """The reasons of its scheduler that ganger does not find even without the change."""
 
 
 class MovedPod(WhatIfPart, frozen=True, kw_only=True):
-    """A Pod on another node than in the log; None for no node."""
+    """A Pod that is on another node than in the log."""
 
     pod: str
     log: str | None
+    """Its node in the log, or None."""
     again: str | None
+    """Its node in the unchanged fork, or None."""
 
 
 class ComparedWithLog(WhatIfPart, frozen=True, kw_only=True):
-    """Compares the unchanged fork with the log after the moment of the fork, up to its end.
-
-    `requests` counts those that were made again in it. In the changed fork `dropped` of them were no longer
-    possible. `elsewhere` are Pods on another node than in the log. `without_end` are Pods which the scheduler
-    of a record preempted, and which go on running in one of the forks.
-    """
+    """Compares the unchanged fork with what the log has after the point of the fork."""
 
     until: LogMoment
+    """The end of the comparison."""
     requests: int
+    """How many requests of the log were made again in the fork."""
     dropped: int
+    """How many of these requests were not possible in the changed fork."""
     elsewhere: tuple[MovedPod, ...]
+    """The Pods that are on another node than in the log."""
     without_end: tuple[str, ...] = ()
+    """The Pods that the scheduler of a record preempted, and that keep running in one of the forks."""
 
 
 class WhatIf(WhatIfPart, frozen=True, kw_only=True):
-    """The effect of a change on a cluster as of `fork`, in virtual time up to `until`.
-
-    `complete` is false if the time limit was reached. `compared` counts the groups and single Pods with an
-    event in either fork. `recorded` is None for a fork of the current state. `taint_evictions` are not
-    simulated: the Pods stay. Neither is what other systems do with the gangs that they hold: of these, `held`
-    says whether there would be room. `still_waiting` are the first of those that wait in both
-    forks, by name. `unread_pods` is true if only the Pods of some namespaces were read. `submitted` are the
-    jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
-    Workloads that the change affects, and `held` leaves them out. `jobs` has `differences` by job, and
-    `compared_jobs` counts in the same way. `waiting_by_cause` has all jobs that wait in both forks.
-    `not_watched` is as for `why`. A simulated cluster has no API server, and so no `dry_run`.
-    """
+    """The effects of a change. ganger simulates two forks of the cluster: without and with the change."""
 
     fork: LogMoment
+    """The point in time at which the simulation begins."""
     until: str
+    """The simulated time at which it ends, in RFC 3339."""
     complete: bool
+    """False if the deadline stopped the simulation."""
     changes: tuple[str, ...]
+    """What the change does to each object, in words."""
     recorded: ComparedWithLog | None
+    """How the unchanged fork compares with the log. None for a fork of the current state."""
     compared: int
+    """How many groups and single Pods have an event in either fork."""
     differences: tuple[OutcomeDifference, ...]
+    """The groups and single Pods whose result differs."""
     below_minimum: tuple[BelowMinimum, ...] = ()
+    """The gangs that the change leaves below their minimum."""
     taint_evictions: tuple[TaintEviction, ...] = ()
+    """The Pods that Kubernetes would evict for a new `NoExecute` taint. In the simulation they stay."""
     held: tuple[HeldOutcome, ...] = ()
+    """Whether the gangs that another system keeps waiting would fit. That system is not simulated. The
+    Workloads in `admissions` are left out."""
     still_waiting: tuple[StillWaiting, ...] = ()
+    """The first of the groups and single Pods that wait in both forks, by name."""
     not_judged: tuple[UnjudgedStart, ...] = ()
+    """What fits with the change, but may be refused for a reason that ganger cannot check."""
     unread_pods: bool = False
+    """Whether only the Pods of some namespaces were read, so that less may be free than is simulated."""
     submitted: tuple[SubmittedJob, ...] = ()
+    """The jobs among the manifests of the change."""
     admissions: tuple[WorkloadOutcome, ...] = ()
+    """The Workloads that the change affects, if the queues of Kueue were read."""
     jobs: tuple[JobDifference, ...] = ()
+    """The affected jobs: `differences`, grouped by job."""
     compared_jobs: int = 0
+    """`compared`, counted in jobs."""
     waiting_by_cause: tuple[WaitingForCause, ...] = ()
+    """All jobs that wait in both forks. Without `--all-waiting`, 20 different jobs are examined."""
     drain: DrainOutcome | None = None
+    """The result of draining nodes. None without a drain."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each gap of the record at that time."""
     dry_run: DryRun | UnsetType = UNSET
+    """What the API server says of the manifests. Left out for a simulated cluster."""
 
     @property
     def same(self) -> bool:

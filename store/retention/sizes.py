@@ -24,10 +24,11 @@ class ClusterSize(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class StoreSize(msgspec.Struct, frozen=True, rename="camel"):
-    """The size on disk, as in `DiskUsage`, and the rows of each cluster."""
+    """The size of a store on disk, and the rows of each cluster."""
 
     disk_bytes: int
     free_bytes: int | None
+    """The part of `disk_bytes` that is unused, and that new rows fill first. None if it is not known."""
     disk_bytes_by_table: dict[str, int]
     clusters: list[ClusterSize]
 

@@ -1,11 +1,9 @@
-import json
 import re
 from collections.abc import Iterator
 from typing import Any
 
 import msgspec
 import pytest
-import yaml
 from jsonpointer import JsonPointer
 
 from ganger.api import schemas
@@ -17,29 +15,11 @@ PAGE = (REPO / "docs/reference/api.md").read_text(encoding="utf-8")
 
 
 def test_api_docs_mention_only_routes_that_exist(api: Api) -> None:
-    named = set(re.findall(r"`(/[\w/.]+)`", PAGE)) - {GANGER_V1, "/clusters/NAME"}
-    assert named - set(api.app.openapi()["paths"]) == {"/docs", "/openapi.json"}
-
-
-def test_curl_examples_in_api_docs_return_the_documented_output(api: Api) -> None:
-    files = [REPO / "examples" / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train")]
-    api.served.cluster.apply([each for file in files for each in yaml.safe_load_all(file.read_text())])
-    api.settle()
-
-    story, why = (api.get(path) for path in re.findall(r"curl -s '?localhost:8470([^'\s]+)", PAGE))
-
-    (shown,) = re.findall(r"```json\n(.*?)```", PAGE, flags=re.DOTALL)
-    assert _shortened(story, like=json.loads(shown)) == json.loads(shown)
-    assert why["started"] is False
-
-
-def _shortened(value: Any, like: Any) -> Any:
-    """`value` with only the fields that `like` has."""
-    if isinstance(like, dict):
-        return {key: _shortened(value[key], inner) for key, inner in like.items()}
-    if isinstance(like, list):
-        return [_shortened(*pair) for pair in zip(value, like, strict=True)]
-    return value
+    named = set(re.findall(r"`(/[\w/.]+)`", PAGE.partition("<!-- end -->")[2])) - {
+        GANGER_V1,
+        "/clusters/NAME",
+    }
+    assert named - set(api.app.openapi()["paths"]) == {"/openapi.json"}
 
 
 def test_every_openapi_operation_has_a_summary_and_status_as_422_schema(api: Api) -> None:

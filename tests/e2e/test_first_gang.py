@@ -1,27 +1,73 @@
-"""docs/first-gang.md: its commands run against `ganger serve`, and its queries against both databases."""
+"""docs/first-gang.md and docs/audit.md: their commands run against `ganger serve`."""
 
 import re
 import shutil
 import sqlite3
 import subprocess
 from contextlib import closing
-from pathlib import Path
-from typing import Any
 
 import psycopg
 import pytest
+import trustme
 
 from support.commands.forking import search_path
 from support.commands.serving import Server, serving
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, PODS
+from support.running.tokens import token_of, write_tokens
 from support.stores.waiting import wait_for
-from support.suite.golden import GoldenBlock
 
-PAGE = REPO / "docs" / "first-gang.md"
-COMMANDS = re.findall(r"^    \$ (.*(?:\n {6}.*)*)", PAGE.read_text(), re.MULTILINE)
-"""The further lines of a command are indented more than its output."""
-FOR_SQLITE, FOR_POSTGRESQL = re.findall(r"^```sql\n(.*?)^```$", PAGE.read_text(), re.DOTALL | re.MULTILINE)
+pytestmark = [
+    pytest.mark.processes,
+    pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq"),
+]
+
+FIRST_GANG = REPO / "docs" / "first-gang.md"
+AUDIT = REPO / "docs" / "audit.md"
+
+
+def commands_of(page):
+    """The further lines of a command are indented, and follow a line that leaves the command open."""
+    text = page.read_text()
+    commands = re.findall(r"^    \$ (.*(?:[{|&\\]|do)(?:\n {6}.*)+|.*)", text, re.MULTILINE)
+    assert len(commands) == text.count("    $ ") > 0
+    return commands
+
+
+def query_of(page):
+    (query,) = re.findall(r"^```sql\n(.*?)^```$", page.read_text(), re.DOTALL | re.MULTILINE)
+    return query
+
+
+@pytest.fixture
+def check(tmp_path, golden_block):
+    """Runs a command with the variables that its page sets, and compares the output with the page."""
+    (tmp_path / "examples").symlink_to(REPO / "examples")
+    environment = {
+        "HOME": str(tmp_path),
+        "PATH": search_path(),
+        "COLUMNS": "126",
+        "TZ": "UTC",
+        "GANGER_TOKEN": token_of("ada"),
+    }
+
+    def run(page, command, replacements):
+        script = "\n".join([*re.findall(r"^    ([A-Z]+=.*)", page.read_text(), re.MULTILINE), command])
+        for shown, real in replacements.items():
+            script = script.replace(shown, real)
+        done = subprocess.run(
+            ["bash", "-o", "pipefail", "-c", script],
+            cwd=tmp_path,
+            env=environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == 0, (command, done.stdout)
+        golden_block(page, f"$ {command}", re.sub(r"\b[0-9a-f]{64}\b", "…", done.stdout))
+
+    return run
 
 
 def is_at_rest(server: Server) -> bool:
@@ -31,36 +77,41 @@ def is_at_rest(server: Server) -> bool:
     return not lanes & {"active", "backoff"} and all(each["status"]["phase"] == "Running" for each in bound)
 
 
-def query(store: str, folder: Path) -> list[tuple[Any, ...]]:
-    if store == "ganger.db":
-        with closing(sqlite3.connect(f"file:{folder / store}?mode=ro", uri=True)) as database:
-            return database.execute(FOR_SQLITE).fetchall()
-    with psycopg.connect(store.replace("+psycopg", "")) as connection:
-        return connection.execute(FOR_POSTGRESQL).fetchall()
-
-
-@pytest.mark.processes
-@pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq")
 @pytest.mark.parametrize("database", ["sqlite", "postgres"])
-def test_first_gang_doc_matches_output_of_its_commands_and_sql_queries(
-    database: str, tmp_path: Path, golden_block: GoldenBlock, request: pytest.FixtureRequest
-) -> None:
+def test_first_gang_doc_matches_output_of_its_commands(database, check, tmp_path, request):
     store = "ganger.db" if database == "sqlite" else request.getfixturevalue("postgres_url")
-    environment = {"HOME": str(tmp_path), "PATH": search_path()}
-    assert len(COMMANDS) == PAGE.read_text().count("    $ ") > 0
     with serving(tmp_path, store=store) as server:
-        for command in COMMANDS:
-            done = subprocess.run(
-                ["bash", "-o", "pipefail", "-c", command.replace("localhost:8470", server.url)],
-                cwd=tmp_path,
-                env=environment,
-                capture_output=True,
-                text=True,
-                check=False,
-            )
-            assert (done.returncode, done.stderr, bool(done.stdout)) == (0, "", True), command
-            golden_block(PAGE, f"$ {command}", re.sub(r"\b[0-9a-f]{64}\b", "…", done.stdout))
+        for command in commands_of(FIRST_GANG):
+            check(FIRST_GANG, command, {"localhost:8470": server.url})
             wait_for(lambda: is_at_rest(server))
-        rows = query(store, tmp_path)
-    assert [row[2] for row in rows] == ["unschedulable", "scheduled"]
-    golden_block(PAGE, "position|entity|outcome", "\n".join("|".join(map(str, row)) for row in rows))
+
+
+def test_audit_doc_matches_output_of_its_commands_and_its_query(check, tmp_path, golden_block):
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(tmp_path / "tls.crt")
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "tls.pem")
+    tokens = write_tokens(tmp_path, ada={"namespaces": ["research"]})
+    secure = f"--auth={tokens}", "--tls-cert=tls.pem", "--tls-key=tls.pem"
+    story, importing, *others = commands_of(AUDIT)
+    check(AUDIT, story, {})
+    check(AUDIT, importing, {})
+    with (
+        serving(tmp_path, "--read-only", store="audit.db") as local,
+        serving(tmp_path, "--read-only", *secure, store="audit.db") as installed,
+    ):
+        for command in others:
+            check(
+                AUDIT, command, {"http://localhost:8470": local.url, "https://localhost:8443": installed.url}
+            )
+        deleted = f"{GANGER_V1}/namespaces/research/podgroups/llama-pretrain"
+        assert local.get(f"{deleted}/why?at=33")["started"] is False
+    with closing(sqlite3.connect(tmp_path / "audit.db")) as database:
+        rows = database.execute(query_of(AUDIT)).fetchall()
+    golden_block(AUDIT, "position|entity", "\n".join(f"{position}|{entity}" for position, entity in rows))
+
+
+def test_query_for_postgresql_finds_the_rejections_of_the_audit_doc(check, postgres_url):
+    check(AUDIT, commands_of(AUDIT)[1], {"audit.db": f"'{postgres_url}'"})
+    with psycopg.connect(postgres_url.replace("+psycopg", "")) as connection:
+        rows = connection.execute(query_of(REPO / "docs/reference/log-format.md")).fetchall()
+    assert rows == [(position, "PodGroup/research/llama-pretrain") for position in (33, 39, 41)]

@@ -35,11 +35,14 @@ class JobCourse(WhatIfPart, frozen=True, kw_only=True):
 
 
 class StartInFork(WhatIfPart, frozen=True, kw_only=True):
-    """An object starts `after_us` after the fork, with `pods` on nodes, while `pending_pods` still wait."""
+    """The start of an object in one fork."""
 
     after_us: int
+    """The time from the beginning of the simulation to the start, in microseconds."""
     pods: int
+    """How many of its Pods are on nodes then."""
     pending_pods: int
+    """How many of its Pods still wait then."""
 
 
 class TimelineRecorder:

@@ -50,40 +50,46 @@ class WhatIfPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class Victim(WhatIfPart, frozen=True, kw_only=True):
-    """A Pod that was preempted by the entity `preemptor`, or `released` for it with its short gang."""
+    """A Pod that was evicted in a fork."""
 
     pod: str
     preemptor: str
+    """The subject of the Pod or group for which it was evicted."""
     time: str
     released: bool | UnsetType = UNSET
+    """True if the reason is that the Pod's gang stayed below its minimum, not its priority."""
 
 
 class Orphan(WhatIfPart, frozen=True, kw_only=True):
-    """A Pod whose node was deleted in the fork. `ended` is when it ended for that reason, None if it has not
-    yet."""
+    """A Pod whose node was deleted in the fork."""
 
     pod: str
     node: str
     ended: str | None
+    """When the Pod ended for that reason, in RFC 3339. None if it has not ended yet."""
 
 
 class EntityOutcome(WhatIfPart, frozen=True, kw_only=True):
-    """What happened to a group or a single Pod in one fork.
-
-    `pods` counts those that have not ended, `bound` those on nodes. `started` is when the first of its Pods
-    got a node in the fork, after it had waited for `waited_us`. `nodes` are those of its Pods, also of Pods
-    that have ended. `unread` are the kinds that are missing for another verdict than CANNOT_TELL.
-    """
+    """What happened to a group or a single Pod in one fork."""
 
     verdict: str
+    """Its verdict at the end of the fork, such as `Scheduled`."""
     pods: int
+    """How many of its Pods have not ended."""
     bound: int
+    """How many of these Pods are on nodes."""
     started: str | None
+    """When the first of its Pods got a node in the fork, in RFC 3339."""
     waited_us: int | None
+    """How long it had waited by then, in microseconds."""
     nodes: dict[str, str]
+    """The node of each Pod, also of the Pods that have ended."""
     evicted: tuple[Victim, ...]
+    """Its Pods that were evicted."""
     orphaned: tuple[Orphan, ...] = ()
+    """Its Pods whose node was deleted."""
     unread: tuple[str, ...] = ()
+    """If ganger cannot tell the verdict, the kinds that it would have to read."""
 
 
 class OutcomeTracker:

@@ -77,15 +77,15 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     others: str = ""
     """The effects on other jobs in a few words, or empty."""
     rivals: tuple[str, ...] = ()
-    """The subjects of at most 100 waiting jobs that can take the room or the quota first."""
+    """The subjects of at most 100 waiting jobs that can take the capacity or the quota first."""
     caveat: str = ""
-    """Says that other jobs can take the room or the quota first. Empty if none can."""
+    """Says that other jobs can take the capacity or the quota first. Empty if none can."""
     then_waits: bool = False
     """Whether the job, which cannot start now, only has to wait for running jobs after the change."""
     for_job: int | UnsetType = UNSET
     """How many new nodes the job itself needs. Left out if the change adds no node."""
     free_by: str | UnsetType = UNSET
-    """When the jobs to wait for reach their time limits, in RFC 3339. Left out if that promises no room."""
+    """When the jobs to wait for reach their time limits, in RFC 3339. Left out if that may not help."""
     level: int = 1
     """The level of detail from which the text shows the change: 1 or 2."""
 

@@ -30,32 +30,36 @@ from ganger.worker.object_views import record_of
 
 
 class SchedulerDisagreement(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """`scheduler` has `said` one thing about `entity`, and ganger has another `finding`.
-
-    `outcome` is `wouldStart` or `wouldNotBind`. `position` is that of the State on which ganger decided.
-    `manifests` show ganger's side in an empty cluster. If there are none, `note` says why.
-    """
+    """One case in which ganger and a cluster's scheduler decide differently."""
 
     position: int
+    """The log position whose state ganger's decision is based on."""
     at: str
+    """The time of the disagreement, in RFC 3339."""
     entity: str
     outcome: str
+    """ganger's result: `wouldStart` or `wouldNotBind`."""
     scheduler: str
+    """The name of the cluster's scheduler."""
     said: str
+    """What that scheduler said or did, in words."""
     finding: str
+    """What ganger finds, in words."""
     manifests: tuple[Manifest, ...]
+    """Objects that reproduce ganger's result in an empty cluster."""
     note: str
+    """If there are no `manifests`, the reason."""
 
 
 class DisagreementList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Disagreements, newest first. `more` is whether the limit left out older differences.
-
-    `explained` counts the differences that the moments around them explain.
-    """
+    """The cases in which ganger and a cluster's scheduler decide differently."""
 
     items: tuple[SchedulerDisagreement, ...]
+    """The disagreements, the newest first."""
     explained: int
+    """How many other differences are explained by the state shortly before or after them."""
     more: bool
+    """Whether the limit left out older differences."""
 
 
 def find_disagreements(

@@ -8,68 +8,83 @@ from ganger.domain.describing.figures import ExplanationPart, LogMoment, ObjectR
 
 
 class NodeFit(enum.StrEnum):
-    """What a gang finds on a node, the best first. `unused` is for a gang of which no Pod waits."""
+    """Whether a gang's Pods fit on a node, the best result first."""
 
     RUNS = "runs"
+    """The gang's own Pods run there."""
     NOMINATED = "nominated"
+    """The gang's own Pods are nominated to the node."""
     FITS = "fits"
     HELD = "held"
+    """The node is reserved for other gangs, and nothing else keeps the Pods off it."""
     FULL = "full"
     TOO_SMALL = "tooSmall"
+    """A Pod would not fit even if the node were empty."""
     RULED_OUT = "ruledOut"
     UNUSED = "unused"
+    """No Pod of the gang waits."""
 
 
 class MappedNode(ExplanationPart, frozen=True, kw_only=True):
-    """A node which `takes` so many waiting Pods, or none for a `reason`.
-
-    `running` and `nominated` count the gang's own Pods there. `free` and `allocatable` are quantities of the
-    map's resource. `holders` are the other jobs which have what is missing there, the largest first.
-    `heldFor` are the gangs for which the policy `gpu` holds room there. If only that keeps it off, the node
-    is `held`.
-    """
+    """One node of a map."""
 
     name: str
     finding: NodeFit
     takes: int
+    """How many waiting Pods fit on the node."""
     running: int
+    """How many of the gang's own Pods run there."""
     nominated: int
+    """How many of the gang's own Pods are nominated to the node."""
     free: str
+    """What is free of the map's resource, as a Kubernetes quantity."""
     allocatable: str
+    """What the node offers of the map's resource, as a Kubernetes quantity."""
     reason: str
+    """Why the node takes no Pod."""
     holders: tuple[str, ...]
+    """The other jobs that use what is missing there, the largest first."""
     held_for: tuple[str, ...] | UnsetType = UNSET
+    """The gangs for which the policy `gpu` reserves capacity there."""
 
 
 class MappedDomain(ExplanationPart, frozen=True, kw_only=True):
-    """The nodes with one value of a label, the best first; `name` is None for those without the label.
-
-    `fit` of the needed Pods fit there, and `running` Pods of the gang are there.
-    """
+    """The nodes with one value of a label."""
 
     name: str | None
+    """The value of the label. None for the nodes without the label."""
     fit: int
+    """How many of the needed Pods fit there."""
     running: int
+    """How many Pods of the gang run there."""
     nodes: tuple[MappedNode, ...]
+    """The nodes, the best first."""
 
 
 class NodeMap(ExplanationPart, frozen=True, kw_only=True):
-    """All nodes by their `label`, the best domain first. There are no domains if no Pod waits or runs.
-
-    `group` is the subject of the group that needs room for `needed` more Pods, of which `fit` fit. With
-    `oneDomain` they must be in one domain. Reasons are about `pod`, which has `asked` for `resource`.
-    `otherPods` wait in other groups of the tree, and are not counted.
-    """
+    """Whether the Pods of an object fit on each node, without preemption."""
 
     object: ObjectRef
+    """The object that was asked about."""
     at: LogMoment
+    """The point in time that the answer is about."""
     group: str | None = None
+    """The subject of the group that decided, or of its nearest ancestor with a topology constraint."""
     pod: str | None = None
+    """The Pod that the reasons of the nodes are about."""
     resource: str | None = None
+    """The resource that most nodes lack."""
     asked: str | None = None
+    """What `pod` requests of `resource`, as a Kubernetes quantity."""
     needed: int = 0
+    """How many more Pods of `group` need a node."""
     fit: int = 0
+    """How many of the needed Pods fit."""
     other_pods: int = 0
+    """How many Pods wait in other groups of the tree. They are not counted in `needed`."""
     label: str | None = None
+    """The node label by which the nodes are grouped into domains."""
     one_domain: bool = False
+    """Whether the Pods must all be in one domain."""
     domains: tuple[MappedDomain, ...] = ()
+    """The domains, the best first. Empty if no Pod waits or runs."""

@@ -14,24 +14,27 @@ FEW_JOBS: Final = 5
 
 
 class QuotaFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """One resource of one flavor in a queue and all below it, as Kubernetes quantities.
+    """One resource of one flavor in a queue and all queues below it.
 
-    `quota` is what it is entitled to, and `limit` the most that it can get by borrowing. `borrowed` is the
-    use above its quota. `lent` is its idle quota that it cannot get now, since others use it. `waiting` is
-    what its waiting jobs request. A figure is None if there is none, or if it is not known. `flavor` is empty
-    in a system without flavors, and for requests that can get one of several. Only a Queue of KAI has a
-    `fair_share`.
+    Figures are Kubernetes quantities. A figure is None if there is none, or if it is not known.
     """
 
     flavor: str
+    """Empty in a system without flavors, and for requests that can get one of several flavors."""
     resource: str
     quota: str | None
+    """What the queue is entitled to."""
     limit: str | None
+    """The most that the queue can get by borrowing."""
     used: str | None
     borrowed: str | None
+    """The usage above its quota."""
     lent: str | None
+    """Its idle quota that it cannot get at present, because other queues use it."""
     waiting: str | None
+    """What its waiting jobs request."""
     fair_share: str | None = None
+    """The fair share. Only a Queue of KAI has it."""
 
 
 class QuotaAmount(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,14 +46,14 @@ class QuotaAmount(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaJob(msgspec.Struct, frozen=True, kw_only=True):
-    """A job, as `Kind/namespace/name`, which holds `amounts` or waits for them `since` a time in RFC 3339.
-
-    `job` is None for a reader who may not see its namespace.
-    """
+    """A job that uses quota, or waits for quota."""
 
     job: str | None
+    """The subject of the job. None for a reader who may not see its namespace."""
     amounts: tuple[QuotaAmount, ...]
+    """What the job uses or waits for."""
     since: str | None = None
+    """Since when it does so, in RFC 3339."""
     priority: int | None = None
 
     def amounts_in_words(self) -> str:
@@ -63,23 +66,25 @@ class QuotaJob(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class QuotaQueue(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A queue or a cohort. `system` is `Kueue`, `Volcano` or `KAI`, and `kind` that of its object.
-
-    `parent` is the name of the cohort or queue above it, which is of `parent_kind`. `holders` and `waiters`
-    are its own jobs. `namespaces` are those whose LocalQueues or gangs name it. `notes` are sentences about
-    it, which name no object of a namespace.
-    """
+    """A queue or a cohort."""
 
     system: str
+    """`Kueue`, `Volcano` or `KAI`."""
     kind: str
     name: str
     parent: str | None = None
+    """The name of the cohort or queue above it, or None."""
     parent_kind: str | None = None
     figures: tuple[QuotaFigures, ...] = ()
+    """Its quota and usage, for each flavor and resource."""
     holders: tuple[QuotaJob, ...] = ()
+    """Its own jobs that use quota."""
     waiters: tuple[QuotaJob, ...] = ()
+    """Its own jobs that wait for quota."""
     namespaces: tuple[str, ...] = ()
+    """The namespaces whose LocalQueues or gangs name it."""
     notes: tuple[str, ...] = ()
+    """Sentences about the queue. They name no object of a namespace."""
 
     @property
     def identity(self) -> tuple[str, str, str]:
@@ -99,17 +104,16 @@ class QueuesOfSystem(NamedTuple):
 
 
 class QuotaListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """All queues at `position` and `time`. Each is followed by those below it, by name.
-
-    `notes` say why queues or figures are missing. `not_watched` has a sentence for each gap of a record that
-    the moment is in.
-    """
+    """The queues of Kueue, Volcano and KAI at one point in time."""
 
     position: int
     time: str
     queues: tuple[QuotaQueue, ...]
+    """The tree as a list: each queue is followed by the queues below it, sorted by name."""
     notes: tuple[str, ...]
+    """Sentences that say why queues or figures are missing."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each gap of the record at that time."""
 
 
 def queues_with_tree_depth(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]]:
