@@ -98,7 +98,7 @@ def nodes_column_footnote(load: Load, pool: tuple[int, ...]) -> str | None:
     if pool_has_node_changes(load, pool):
         sentences.append(
             f'With "up to {len(pool)}", nodes come, go and are cordoned as recorded. '
-            "With --nodes or --goal, so many nodes are in service for the whole run."
+            "With --nodes or --goal, that number of nodes is in service for the whole run."
         )
     return " ".join(sentences) or None
 

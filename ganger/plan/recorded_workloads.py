@@ -143,7 +143,7 @@ class RecordedWorkloads:
             if name in self._reading.stored:
                 by_job.setdefault(queued.job, []).append(queued)
             else:
-                self.limits.add("Workloads that cannot be read: their jobs need no quota")
+                self.limits.add("Workloads that cannot be read (their jobs run without quota)")
         for job, some in by_job.items():
             by_job[job] = self._assign_pods_to_workloads(some, lives_of.get(job, []) if job else [])
         return by_job
@@ -157,7 +157,7 @@ class RecordedWorkloads:
             by_key.setdefault(each.groups[0][0].key if each.groups else "", []).append(each)
         is_elastic = any(self._reading.stored[_workload_id(each)].replaces for each in some)
         if len(some) > 1 and (is_elastic or any(life.group not in by_key for life in lives)):
-            self.limits.add("jobs that change their size: they keep the quota of their first Workload")
+            self.limits.add("jobs that change their size (they keep the quota of their first Workload)")
             some = [next((each for each in some if each.admitted), some[-1])]
         for life in lives:
             named = some if len(some) == 1 else by_key[life.group or ""]
@@ -182,7 +182,7 @@ class RecordedWorkloads:
         counts = workload.reservation.counts if workload.reservation else {}
         sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
         if any(each.min_count for each in sets):
-            self.limits.add("partial admission: a job has the size that it had")
+            self.limits.add("partial admission (jobs keep their recorded size)")
         if not queued.is_whole_job:
             row = replace(row, created=queued.created, needs=sum(each.count for each in sets))
             row = replace(

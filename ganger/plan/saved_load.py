@@ -29,7 +29,7 @@ from ganger.worker.listed_cluster import ListedCluster
 
 _DELETED_JOBS_NOTE: Final = "jobs that were deleted before the cluster was saved"
 _EARLIER_QUEUES_NOTE: Final = "changes of the queues before the cluster was saved"
-_WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
+_WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone (that wait counts as run time)"
 
 
 def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load:

@@ -41,7 +41,7 @@ _ROWS_AT_ONCE: Final = 20_000
 """Rows of the cache that are decoded without a look at the time."""
 
 DELETED_JOBS_NOTE: Final = (
-    "Only what the cluster still has is counted: jobs that were deleted are missing, as are Pods."
+    "Only what the cluster still has is counted: deleted jobs and deleted Pods are missing."
 )
 
 _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer

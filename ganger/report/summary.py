@@ -61,8 +61,8 @@ def _describe_waits(total: ReportGroup) -> list[str]:
 def _describe_wasted_gpu_hours(hours: GpuHours) -> str:
     return (
         f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
-        f"{format_hours(hours.allocated_before_start)} allocated before a start, "
-        f"and {format_hours(hours.lost_to_preemption)} lost to preemption."
+        f"{format_hours(hours.allocated_before_start)} were allocated to jobs that had not started yet, "
+        f"and {format_hours(hours.lost_to_preemption)} were lost to preemption."
     )
 
 

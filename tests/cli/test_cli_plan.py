@@ -51,7 +51,7 @@ def test_plan_uses_recorded_nodes_unless_a_goal_varies_their_number(ganger, fold
     lines = ganger.out(*words, "--goal", "max=10s", "--chart", "waits.svg").splitlines()
     assert lines[2].split()[:4] == ["kube-scheduler", "up", "to", "2"]
     assert any("2 nodes are enough and 1 is not" in line for line in lines)
-    assert " ".join(" ".join(lines).split()).endswith("so many nodes are in service for the whole run.")
+    assert " ".join(" ".join(lines).split()).endswith("number of nodes is in service for the whole run.")
 
 
 def test_plan_shows_recorded_waits_beside_runs_and_leaves_store_unchanged(ganger, folder, trace):

@@ -25,7 +25,7 @@ def test_report_from_a_dump_warns_that_deleted_jobs_are_missing(ganger):
         ["team-a", "1", "1"],
         ["total", "2", "1"],
     ]
-    assert "jobs that were deleted are missing" in printed.err
+    assert "deleted jobs and deleted Pods are missing" in printed.err
 
 
 def test_a_store_and_a_server_give_the_same_report(ganger, folder):

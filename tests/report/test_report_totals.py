@@ -63,8 +63,8 @@ def test_report_totals_and_summary_match_hand_computed_example():
         "4 jobs were created, of which 2 have not started; the mean wait was 150m, and the longest 4h.",
         "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
         (
-            "8.00 GPU-hours were idle while jobs waited, 14.0 allocated before a start, "
-            "and 24.0 lost to preemption."
+            "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs that had "
+            "not started yet, and 24.0 were lost to preemption."
         ),
     ]
 

@@ -82,11 +82,7 @@ def render_plan(
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
         f"Each run simulates {count_noun(jobs, 'job')}{running}."
-        + (
-            f" The table has the waits of those that the goal counts: {counted}."
-            if counted != str(jobs)
-            else ""
-        )
+        + (f" The table has only the jobs that the goal counts: {counted}." if counted != str(jobs) else "")
         + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")

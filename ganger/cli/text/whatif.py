@@ -401,7 +401,7 @@ def _describe_effects_on_other_jobs(result: WhatIf) -> str:
         otherwise = " otherwise" if result.taint_evictions else ""
         parts.append(f"No {other}jobs affected{otherwise}")
     if not result.complete:
-        parts.append("The deadline stopped the simulation, so more can follow")
+        parts.append("The deadline stopped the simulation, so more jobs may be affected")
     return ". ".join(parts)
 
 

@@ -107,7 +107,7 @@ class _QueueFile:
         if self._skipped:
             yield f"skipped {self._describe_skipped_kinds()}"
         if self._read.unread:
-            yield f"skipped files that are no manifests: {first_few(self._read.unread)}"
+            yield f"skipped files that are not manifests: {first_few(self._read.unread)}"
         yield from self.configuration.ignored_field_notes() if self.configuration else ()
 
     def require_known_flavors(self, flavor_names: set[str]) -> None:
