@@ -18,7 +18,7 @@ from support.paths import REPO
 FOLDERS = ["api", "domain", "migrations", "store"]
 """What `ganger/` has a link to."""
 INSIDE = sorted(path.parent.name for path in REPO.glob("ganger/*/__init__.py"))
-EXAMPLES = python_blocks(REPO / "docs" / "testing.md")
+EXAMPLES = [*python_blocks(REPO / "docs/testing.md"), *python_blocks(REPO / "docs/reference/testing.md")]
 OFFLINE = ["--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
 GIT = {
     "PATH": os.environ["PATH"],

@@ -1,4 +1,4 @@
-"""The document JobKind, which declares a kind of job without Python. docs/own-kinds.md describes its fields.
+"""The document JobKind, which declares a kind of job without Python. See docs/reference/job-kind.md.
 
 A log cannot forget, and it stores what the paths of a declaration lead to. So no path may name a field that
 can have secrets, and text is stored only of Pod templates and of fields whose names say what they are.

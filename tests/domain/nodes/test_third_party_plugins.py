@@ -46,11 +46,12 @@ from support.objects.memory_clusters import Lines, MemoryCluster, entities_with_
 from support.objects.strategies import actions, default_clusters
 from support.paths import REPO
 
-PAGE = (REPO / "docs" / "plugins.md").read_text("utf-8")
+PAGE = "".join((REPO / "docs" / page).read_text("utf-8") for page in ("plugins.md", "reference/plugins.md"))
 FILTER, SCORE, TEST = re.findall(r"^```python\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 (PROJECT,) = re.findall(r"^```toml\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 (CONFIGURATION,) = re.findall(r"^```yaml\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 (ENTRY,) = re.findall(r"`(SpotFirst = [^`]*)`", PAGE)
+(EXPLANATION,) = re.findall(r"^    (its team .*)$", PAGE, re.MULTILINE)
 (MISSING,) = re.findall(r"^    (error: .*)$", PAGE, re.MULTILINE)
 
 
@@ -337,7 +338,7 @@ def test_example_tests_from_the_plugin_docs_pass(package: Path, tmp_path: Path) 
 @pytest.mark.slow
 def test_installed_plugin_package_works_in_why_config_and_replay(project: Project) -> None:
     told = project.ganger("why podgroup/job", code=1).stdout
-    assert "its team is not set, nodes are reserved for red" in told
+    assert EXPLANATION in told
     details = project.ganger("why podgroup/job --level 2", code=1).stdout
     assert "0/2 nodes are available: 2 node(s) were reserved for another team." in details
     assert "- name: TeamNodes" in project.ganger("config").stdout

@@ -1,12 +1,10 @@
 """The kind of job that the manual declares, and jobs of it."""
 
-import re
-
 import yaml
 
 from support.paths import REPO
 
-ELASTIC_KIND_TEXT = re.findall(r"```yaml\n(.*?)```", (REPO / "docs/own-kinds.md").read_text(), re.DOTALL)[0]
+ELASTIC_KIND_TEXT = (REPO / "examples/own-kind/kinds.yaml").read_text()
 ELASTIC_KIND = yaml.safe_load(ELASTIC_KIND_TEXT)
 SECRET = "hunter2"
 
