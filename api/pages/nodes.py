@@ -162,7 +162,7 @@ def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
             left += amount
     use = f"{_format_gpus(node.used)} of {_format_gpus(node.gpus)}" if bar else ""
     of_gpus = dict(
-        filter_gpu_resources(state.nodes.facts(node.name).allocatable.items(), state.gpu_claims.named)
+        filter_gpu_resources(state.nodes.facts(node.name).allocatable.items(), state.gpu_resources)
     )
     others = [name for name in node.left if is_extended_resource(name) and name not in of_gpus]
     return _Row(

@@ -25,7 +25,7 @@ retain: 90d # older events are deleted; "" keeps all. A report on last month nee
 # With null, those that the log declares stay; with [], they go.
 kinds: null
 
-# How the scheduler decides. docs/schedule.md has the rules. A recorder uses none of these values.
+# How the scheduler decides. docs/reference/gpu-policy.md has the rules. A recorder uses only gpuResources.
 policy:
   name: gpu # or kube-scheduler
   # order: fair

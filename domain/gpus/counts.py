@@ -170,7 +170,7 @@ class GpuCounts:
         if node not in self._state.node_records:
             return ANY_NODE
         facts = self._state.nodes.facts(node)
-        cards = node_cards(facts.labels, facts.allocatable, self._state.gpu_claims.named)
+        cards = node_cards(facts.labels, facts.allocatable, self._state.gpu_resources)
         if devices := self._gpu_devices_on(node):
             unknown = {each.device.id.driver: Share(known=False) for each in devices if not each.known}
             cards = replace(
@@ -222,8 +222,8 @@ class GpuCounts:
 
     def of_summed_requests(self, amounts: Mapping[str, Amount]) -> PodGpus:
         """Return the GPUs in the summed requests of several Pods, as in a PodGroup of Volcano."""
-        requests = filter_gpu_resources(amounts.items(), self._state.gpu_claims.named)
-        need = GpuNeed(tuple((name, 1) for name, _ in requests if is_gpu(name)))
+        requests = filter_gpu_resources(amounts.items(), self._state.gpu_resources)
+        need = GpuNeed(tuple((name, 1) for name, _ in requests if is_gpu(name, self._state.gpu_resources)))
         return self._max_gpus_over_nodes(requests, None, need) if requests else NO_GPUS
 
     # Requests and fractions
@@ -259,7 +259,7 @@ class GpuCounts:
 
     def _configured_gpu_resources(self, spec: SchedulingSpec) -> tuple[str, ...]:
         """Return the resources that count as GPUs due to the `gpuResources` setting or their DeviceClass."""
-        named, devices = self._state.gpu_claims.named, self._state.devices
+        named, devices = self._state.gpu_resources, self._state.devices
         if not devices.classes:
             return named
         classes = gpu_device_classes(devices.classes.values(), named)
@@ -379,7 +379,7 @@ class GpuCounts:
             largest = max(each.gpus for each in devices)
             gpus = count_device_gpus(devices) if request.count is None else request.count * largest
         else:
-            gpus = (request.count or 1) * CARD * bool(gpu_device_classes([serving], state.gpu_claims.named))
+            gpus = (request.count or 1) * CARD * bool(gpu_device_classes([serving], state.gpu_resources))
         if len(self._requested) >= _MAX_CACHED:
             self._requested.clear()
         self._requested[request, node] = gpus
@@ -391,7 +391,7 @@ class GpuCounts:
         if not objects.classes:
             return []
         if (devices := self._devices.get(node)) is None:
-            classes = gpu_device_classes(objects.classes.values(), self._state.gpu_claims.named).values()
+            classes = gpu_device_classes(objects.classes.values(), self._state.gpu_resources).values()
             devices = self._devices[node] = [
                 to_gpu_device(pool, device)
                 for pool in objects.pools.candidates_for_node(node)

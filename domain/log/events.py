@@ -38,7 +38,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 """Every type of event by its name on the wire."""
 
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
-    "ClusterObserved": 4,
+    "ClusterObserved": 5,
     "GroupAttempted": 2,
     "SchedulerConfigured": 6,
 }

@@ -15,14 +15,16 @@ Keep: TypeAlias = Literal["scheduling", "all"]
 class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The log follows a real cluster: the first event of such a log.
 
-    The objects after it were observed there, and taken as it was. The event is repeated when `minor`,
-    `minor_from`, `schedules` or `evicts_others` changes.
+    The objects after it were observed there, and taken as they were. The event is repeated when `minor`,
+    `minor_from`, `schedules`, `evicts_others` or `gpu_resources` changes.
     """
 
     cluster: str = ""
     """The uid of the cluster's namespace kube-system, if it is known."""
     evicts_others: bool = False
     """Whether ganger may also preempt the Pods of other schedulers."""
+    gpu_resources: tuple[str, ...] = ()
+    """Further resources and DeviceClasses that count as GPUs, from `ganger record --gpu-resource`."""
     keep: Keep = "scheduling"
     """What the log keeps of objects: the fields that `scheduling` reads, or `all` that authors wrote."""
     lacks: tuple[str, ...] = ()
@@ -54,7 +56,7 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
         return [changed] if changed != self else []
 
     def changes_same_recording(self, before: "ClusterObserved") -> bool:
-        """Return True if this event differs from an earlier one only in version or scheduler settings."""
+        """Return True if this event differs from an earlier one only in version or settings."""
         same = (self.cluster, self.keep, self.lacks, self.source)
         return self != before and same == (before.cluster, before.keep, before.lacks, before.source)
 

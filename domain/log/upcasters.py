@@ -116,6 +116,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("ClusterObserved", 1): _upcast_unchanged,  # 2 has `keep`
     ("ClusterObserved", 2): _upcast_unchanged,  # 3 has the version of Kubernetes
     ("ClusterObserved", 3): _upcast_unchanged,  # 4 records for which Pods ganger decides
+    ("ClusterObserved", 4): _upcast_unchanged,  # 5 has `gpuResources`
     ("GroupAttempted", 1): _upcast_attempt_v1,  # 2 has fields for facts that were only in sentences
     ("SchedulerConfigured", 1): _upcast_unchanged,  # 2 has profiles and siblings
     ("SchedulerConfigured", 2): _upcast_unchanged,  # 3 has plugins of other packages in profiles

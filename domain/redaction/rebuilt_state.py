@@ -56,8 +56,12 @@ def rebuild_redacted_state(
         state.position = event.position - 1
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
     if saved.observed is not None and state.observed is not None:
-        for upgraded in state.observed.version_change_events(saved.observed.version):
-            state.set_observed_cluster(upgraded)
+        newest = redacted(saved.observed)  # a pruned log carries only the first ClusterObserved
+        assert isinstance(newest, ev.ClusterObserved)
+        schedules, evicts_others = state.observed.schedules, state.observed.evicts_others
+        state.set_observed_cluster(
+            msgspec.structs.replace(newest, schedules=schedules, evicts_others=evicts_others)
+        )
     _copy_positions_and_times(saved, state)
     return copy_state(state)  # which derives the indexes again
 

@@ -236,6 +236,7 @@ class Redactor:
             case ev.ClusterObserved():
                 changed = {
                     "cluster": self.name(payload.cluster) if payload.cluster else "",
+                    "gpu_resources": tuple(map(self._redact_gpu_resource, payload.gpu_resources)),
                     "schedules": tuple(map(self._redact_scheduler_name, payload.schedules)),
                 }
             case ev.VerdictObserved():
@@ -332,15 +333,15 @@ class Redactor:
     def _device_redactor(self) -> "Redactor":
         return _DeviceRedactor(self._names, self._numeric, self._selected)
 
+    def _redact_gpu_resource(self, name: str) -> str:
+        """Return the pseudonym of a DeviceClass. Names of resources remain everywhere."""
+        return name if "/" in name else self._redact_object_key(DEVICE_CLASS.name, name)
+
     def _redact_configuration(self, payload: ev.SchedulerConfigured) -> ev.SchedulerConfigured:
         replace = msgspec.structs.replace
         if (gpu := payload.gpu) is not None:
-            # Names of resources remain everywhere. DeviceClasses have pseudonyms.
             gpus = dict.fromkeys((*gpu.gpu_resources, *sorted(self._gpu_classes)))
-            named = (
-                each if "/" in each else self._redact_object_key(DEVICE_CLASS.name, each) for each in gpus
-            )
-            gpu = replace(gpu, gpu_resources=tuple(named))
+            gpu = replace(gpu, gpu_resources=tuple(map(self._redact_gpu_resource, gpus)))
         return replace(
             payload,
             gpu=gpu,

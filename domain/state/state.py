@@ -133,6 +133,11 @@ class State:
         return self.gpu.policy
 
     @property
+    def gpu_resources(self) -> tuple[str, ...]:
+        """The further resources and DeviceClasses that answers count as GPUs: a policy's, or a recorder's."""
+        return self.gpu_claims.named or (() if self.observed is None else self.observed.gpu_resources)
+
+    @property
     def pods_by_node(self) -> PodsByNode:
         return self.gpu.pods_by_node(self.pods.values())
 

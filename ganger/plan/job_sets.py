@@ -54,6 +54,7 @@ class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     wait_seconds: WaitSeconds
     pod_waits: PodWaits = PodWaits()
     groups: tuple[GroupWaits, ...] = ()
+    """The waits of each namespace, queue or size. The JSON has them only with `--by`."""
     withdrawn: Withdrawn = Withdrawn()
 
 
@@ -61,8 +62,11 @@ class GoalRun(RunFigures, frozen=True, kw_only=True, rename="camel"):
     """A simulation's result with separate waits for each set of jobs that a goal judges."""
 
     counted: SetWaits
+    """The jobs for which the varied nodes are bought: usually, the jobs with GPUs that can use them."""
     elsewhere: SetWaits
+    """The jobs that must meet the goal, too: usually, those that can run only on other nodes."""
     without_gpus: SetWaits
+    """The remaining jobs. They use capacity, but their waits decide nothing."""
 
 
 def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
@@ -73,7 +77,7 @@ def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
     )
     have_gpus = list(load.has_gpus_per_job())
     jobs = list(enumerate(zip(have_gpus, can_use, strict=True)))
-    nodes_have_gpus = node_cards(nodes[0].labels, nodes[0].allocatable).total > 0
+    nodes_have_gpus = node_cards(nodes[0].labels, nodes[0].allocatable, load.gpu_resources).total > 0
     nodes_have_gpus |= any(has and can for _, (has, can) in jobs)
     any_gpu_job = any(have_gpus)
     counts_gpu_jobs = nodes_have_gpus and any_gpu_job
@@ -89,7 +93,9 @@ def _can_use_nodes_per_job(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[b
     shapes = load.pod_shapes_by_template()
     different = nodes if any_pod_selects_node_name(load) else nodes[:1]
     fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
-    with_gpus = {number for number, shape in shapes.items() if filter_gpu_resources(shape.requests)}
+    with_gpus = {
+        number for number, shape in shapes.items() if filter_gpu_resources(shape.requests, load.gpu_resources)
+    }
     versions = [objects for _, objects in quota_objects_over_time(load)] if load.queues else []
 
     @cache

@@ -218,7 +218,7 @@ class LoadBuilder:
             queues=self._queues.changes_by_time(begin),
             fair_sharing=self._queues.fair_sharing,
             delays=self._workloads.median_delays(),
-            gpu_resources=self._state.gpu_claims.named,
+            gpu_resources=self._state.gpu_resources,
         )
 
     def _build_jobs(self, begin: int) -> tuple[list[LoadJob], Counter[str], Counter[str]]:
@@ -268,10 +268,10 @@ class LoadBuilder:
         )
         unknown = [name for name in systems if name != "Kueue" or not self._queues.has_queues]
         return [
-            *(f"the queues of {name}: in a run, only nodes keep a job waiting" for name in unknown),
+            *(f"the queues of {name} (jobs wait only for nodes)" for name in unknown),
             *sorted(self._workloads.limits),
-            *(["volumes: a Pod can go to any node"] if self._has_volumes else []),
-            *(["exclusive topology: a job needs the racks that it had"] if self._has_domains else []),
+            *(["volumes (they do not restrict a Pod's nodes)"] if self._has_volumes else []),
+            *(["exclusive topology (jobs keep their recorded racks)"] if self._has_domains else []),
         ]
 
 

@@ -39,26 +39,28 @@ from ganger.worker.cycle_worker import earliest_time
 
 
 class RunFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The statistics of one simulation, for one policy and node count.
-
-    `gpu_use` is the fraction of GPU time in use from the first event to the last; None without GPUs. If
-    `nodes_as_recorded` is set, nodes came and went, and `nodes` is their peak count. `preemptions` counts how
-    often Kueue or the scheduler evicted Pods of a job.
-    """
+    """The statistics of one simulation, for one policy, set of queues and number of nodes."""
 
     policy: str
     nodes: int
+    """The number of nodes. With `nodes_as_recorded`, their peak number."""
     jobs: int
     never_started: int
     gpu_use: float | None
+    """The fraction of GPU time in use from the first event to the last. None without GPUs."""
     wait_seconds: WaitSeconds
     attempts: int
+    """How many scheduling attempts were made."""
     queues: str | None = None
+    """The name of the simulated set of queues, or None."""
     preemptions: int = 0
+    """How often Kueue or the scheduler evicted Pods of a job."""
     pod_waits: PodWaits = PodWaits()
     groups: tuple[GroupWaits, ...] = ()
+    """The waits of each namespace, queue or size. The JSON has them only with `--by`."""
     withdrawn: Withdrawn = Withdrawn()
     nodes_as_recorded: bool = False
+    """Whether nodes were added and removed as in the record."""
 
 
 def simulate_load(
@@ -163,6 +165,8 @@ class RunController(JobController[_ActiveJob]):
         """A heap of the later Pods to make: when, the number of their job, and their index in it."""
         self._all_have_come = False
         self._highest_priority = load.highest_priority()
+        if config.gpu is not None and not config.gpu.gpu_resources:
+            config = replace(config, gpu=replace(config.gpu, gpu_resources=load.gpu_resources))
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
         self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon_added_event)
 

@@ -12,6 +12,8 @@ from http import HTTPStatus
 from threading import Event as Flag
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
@@ -114,12 +116,14 @@ class Recorder:
         lacks: Sequence[str] = (),
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
+        gpu_resources: tuple[str, ...] = (),
         hook: SchedulerHook | None = None,
         progress: RecorderProgress | None = None,
         clock_check: ClockCheck | None = None,
     ) -> None:
         self.progress = progress or RecorderProgress()
         self._hook, self._cluster, self._now = hook, cluster, cluster.clock.now
+        self._gpu_resources = gpu_resources
         declarations = logged_job_kinds(cluster.state) if declarations is None else declarations
         discover = partial(discover_collections, client, namespaces, left_out, declarations)
         self._collections = discover()
@@ -181,6 +185,9 @@ class Recorder:
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
             self._commit_buffered_changes()
+        observed = self._cluster.state.observed
+        if observed is not None and observed.gpu_resources != self._gpu_resources:
+            self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
         try:
             while not self._stopped.is_set() and self._reflectors.failure is None:

@@ -43,6 +43,7 @@ class RestartingRecorder:
         namespaces: Sequence[str] = (),
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
+        gpu_resources: tuple[str, ...] = (),
     ) -> None:
         self.progress = RecorderProgress()
         self._cluster = cluster
@@ -53,6 +54,7 @@ class RestartingRecorder:
             namespaces=namespaces,
             keep=keep,
             declarations=declarations,
+            gpu_resources=gpu_resources,
             progress=self.progress,
         )
         self._stopped = Flag()

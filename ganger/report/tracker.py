@@ -190,7 +190,7 @@ class JobTracker:
             (ev.ObjectGone,): lambda gone: self._remove_deleted_object(gone.kind, gone.key),
             (ev.ObjectObserved,): self._apply_observed_object,
             (ev.VerdictObserved,): self._apply_observed_condition,
-            (ev.ClusterObserved,): self._reset_observation_time,
+            (ev.ClusterObserved,): self._apply_cluster_observed,
             (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._update_node_capacity,
             (
                 ev.ResourceSliceAdded,
@@ -225,8 +225,11 @@ class JobTracker:
         else:
             self._parts.update_admission_from_condition(job, job.parts[verdict.subject], verdict)
 
-    def _reset_observation_time(self, _: ev.ClusterObserved) -> None:
+    def _apply_cluster_observed(self, observed: ev.ClusterObserved) -> None:
         self._pods.seen = self._observation_time(self._pods.seen.at)
+        self._recount_node_gpus(sorted(self.state.node_records), observed)
+        for key in sorted(self.state.pods):  # `gpu_resources` may have changed
+            self._pods.recount_gpus(key)
 
     def _update_node_capacity(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
         if isinstance(manifest := getattr(seen, "object", None), msgspec.Raw):

@@ -86,4 +86,4 @@ def _node_availability_label(facts: NodeFacts, conditions: list[Mapping[str, Any
 
 def _gpus_in_capacity(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
     """Count the GPUs in `status.capacity`, which unlike allocatable includes unhealthy devices."""
-    return node_cards(facts.labels, parse_amounts(status.get("capacity") or {}), state.gpu_claims.named).total
+    return node_cards(facts.labels, parse_amounts(status.get("capacity") or {}), state.gpu_resources).total

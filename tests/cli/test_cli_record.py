@@ -1,5 +1,6 @@
 """`ganger record` as users run it."""
 
+import json
 import re
 import signal
 from collections.abc import Iterator
@@ -53,6 +54,40 @@ def test_why_answers_from_a_recording_and_warns_once_the_recorder_stops(
     assert "the recorder did not run" in " ".join(brief.split())
     assert "the recorder did not run" in ganger("queue").err
     assert "the recorder did not run" in ganger.error("why", "bert", "--at", rfc3339_micro(wall_us()))
+
+
+def test_named_gpu_resources_count_until_a_recorder_starts_without_them(recorder, server, ganger):
+    card = "nvidia.com/h100"
+    with_cards = node("n2")
+    with_cards["status"]["allocatable"][card] = "8"
+    server.put(NODE, with_cards)
+    for made, cards in ((pod("runs", nodeName="n2"), "6"), (pod("waits"), "4")):
+        made["spec"]["containers"][0]["resources"] = {"limits": {card: cards}, "requests": {card: cards}}
+        server.put(POD, made)
+
+    def record(*options):
+        recorder.start(*options)
+        server.put(POD, pod(name := f"mark-{len(server.objects(POD))}"))
+        wait_for(lambda: name in ganger("get", "pods").out and "n2" in ganger("get", "nodes").out)
+        assert recorder.stop() == 0
+
+    def gpus(*store):
+        now = json.loads(ganger.out(*store, "timeline", "-o", "json"))["moments"][-1]["gpus"]
+        return now["allocatable"], now["inUse"], now["waiting"]
+
+    record()
+    assert gpus() == (0, 0, 0)
+    record("--gpu-resource", card, "--gpu-resource", "secret-class")
+    assert gpus() == (8, 6, 4)
+
+    ganger.out("log", "prune", "--before", "0s")
+    assert ganger("log", "export", "--redact", "shared.jsonl").code == 0
+    assert "secret-class" not in Path("shared.jsonl").read_text()
+    ganger.out("--store", "shared.db", "log", "import", "shared.jsonl")
+    assert gpus("--store", "shared.db") == (8, 6, 4)
+
+    record()
+    assert gpus() == (0, 0, 0)
 
 
 def test_record_with_serve_exposes_newly_recorded_pods_over_http(
@@ -110,6 +145,7 @@ def test_record_exits_2_when_the_cluster_is_replaced(
         ("--serve --host 0.0.0.0", "--auth"),
         ("--serve --port 0 --auth tokens.yaml", "tokens.yaml"),
         ("--serve --port 0 --tls-cert /dev/null --tls-key /dev/null", "--tls-cert"),
+        ("--gpu-resource cpu", '--gpu-resource: Invalid value: "cpu": must name an extended resource'),
         ("--kubeconfig none", "none"),
     ],
 )

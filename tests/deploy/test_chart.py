@@ -159,6 +159,11 @@ def test_image_digest_pins_every_container(tag: str, name: str) -> None:
     assert {each["image"] for each in containers} == {f"{name}@{digest}"}
 
 
+def test_recorder_gets_the_gpu_resources_of_the_policy():
+    (container,) = _pod(_rendered({"mode": "recorder", "policy": SETTINGS}), "recorder")["spec"]["containers"]
+    assert container["args"][:2] == ["record", "--gpu-resource=nvidia.com/h100"]
+
+
 def test_null_extra_values_render_the_same_as_defaults() -> None:
     assert _rendered(dict.fromkeys(EXTRAS)) == _rendered({})
 
@@ -320,7 +325,6 @@ def test_chart_installs_as_recorder_and_upgrades_to_scheduler_on_real_server(
             assert (run.returncode, "Warning" in run.stderr) == (0, False), run.stderr
             assert f"kubectl -n ganger rollout status deployment/ganger-{mode}\n" in run.stdout
             assert ("The Secrets were not checked" in run.stdout) == (values is unchecked)
-            assert ("policy.gpuResources has no effect" in run.stdout) == (mode == "recorder")
             found = _by_name(
                 each | {"kind": "Deployment"}
                 for each in server.client.get("/apis/apps/v1/namespaces/ganger/deployments").json()["items"]

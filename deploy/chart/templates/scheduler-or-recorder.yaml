@@ -54,6 +54,10 @@ spec:
             - --config=/etc/ganger/config/scheduler.yaml
             {{- else if $schedules }}
             - --policy={{ .Values.policy.name }}
+            {{- else }}
+            {{- range .Values.policy.gpuResources }}
+            - {{ printf "--gpu-resource=%s" . | quote }}
+            {{- end }}
             {{- end }}
             {{- if $kinds }}
             - --kinds=/etc/ganger/kinds/kinds.yaml

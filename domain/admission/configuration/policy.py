@@ -48,7 +48,7 @@ def parse_gpu_policy_settings(
             rule = f"must be a number from 0 to {MILLION}, such as 4 or 1.5"
             errors.append(faults.invalid("ganger.holdFactor", factor, rule))
     if section.gpu_resources:
-        errors += _gpu_resource_name_faults(section.gpu_resources)
+        errors += gpu_resource_name_faults(section.gpu_resources, "ganger.gpuResources[{}]")
         settings["gpu_resources"] = tuple(sorted(set(section.gpu_resources)))
     for key, name in _DURATIONS.items():
         if (text := getattr(section, name)) is None:
@@ -76,12 +76,13 @@ def parse_gpu_policy_settings(
     return GpuPolicy(**{name: value for name, value in settings.items() if value != getattr(default, name)})
 
 
-def _gpu_resource_name_faults(resources: Sequence[str]) -> Iterator[FieldError]:
+def gpu_resource_name_faults(resources: Sequence[str], field: str) -> Iterator[FieldError]:
+    """Yield an error for each name that cannot be a GPU. In `field`, `{}` stands for the name's index."""
     rule = "must name an extended resource, such as nvidia.com/h100, or a DeviceClass"
     for index, name in enumerate(resources):
         wrong = names.qualified_name_errors(name) if "/" in name else names.subdomain_errors(name)
         if wrong or name in (CPU, MEMORY, EPHEMERAL_STORAGE, PODS):
-            yield faults.invalid(f"ganger.gpuResources[{index}]", name, rule)
+            yield faults.invalid(field.format(index), name, rule)
 
 
 def dump_policy(policy: GpuPolicy | None) -> dict[str, Any]:

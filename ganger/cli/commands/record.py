@@ -19,20 +19,39 @@ if TYPE_CHECKING:
 @click.option("--context", metavar="NAME", help="Record the cluster of this kubeconfig context.")
 @options.kubeconfig_option
 @options.followed_namespaces_option
+@click.option(
+    "--gpu-resource",
+    "gpu_resources",
+    metavar="NAME",
+    multiple=True,
+    help="Also count this resource or DeviceClass as a GPU, such as nvidia.com/h100. Repeatable. "
+    "Give it at each start.",
+)
 @recording_options
 @pass_settings
-def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) -> None:
+def command(
+    settings: Settings, /, namespaces: tuple[str, ...], gpu_resources: tuple[str, ...], **given: Any
+) -> None:
     """Record a running cluster, so that you can ask about its past.
 
     The recorder only lists and watches. It runs until it is interrupted, and goes on where it stopped when
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
+    from ganger.domain.admission.configuration.policy import gpu_resource_name_faults
+
+    if faults := list(gpu_resource_name_faults(gpu_resources, "--gpu-resource")):
+        raise click.UsageError("; ".join(map(str, faults)))
 
     def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "RestartingRecorder":
         from ganger.record.restarting_recorder import RestartingRecorder
 
         return RestartingRecorder(
-            cluster, client, namespaces=namespaces, keep=keep, declarations=settings.declarations
+            cluster,
+            client,
+            namespaces=namespaces,
+            keep=keep,
+            declarations=settings.declarations,
+            gpu_resources=tuple(sorted(set(gpu_resources))),
         )
 
     run_recorder_until_signal(settings, lambda _: "recording", create_recorder, **given)

@@ -89,6 +89,8 @@ def redact_log(
     selected: set[str] = set()
     for_gpus: set[str] = set()
     collecting = ReadRedactor(collector, numeric)
+    if saved.observed is not None:
+        collecting.redact_payload(saved.observed)
     for payload in payloads_missing_from_record(saved):
         collecting.redact_payload(payload)
     for stored in itertools.chain(log.retained_old_events(), log.read(saved.position, last)):
