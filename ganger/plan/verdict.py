@@ -25,20 +25,21 @@ class GoalDoubt(msgspec.Struct, frozen=True):
 
 
 class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
-    """The fewest nodes that meet the wait goal. `nodes` is None if no count does, or if in doubt.
-
-    In that case, `estimate` is the count found despite the `doubts`, or the count for only the jobs that the
-    goal is about. `for_gpu_jobs_alone` is the smaller count that would suffice if only GPU jobs ran. `notes`
-    are sentences on the jobs that the goal ignores.
-    """
+    """How many nodes meet the goal. The JSON leaves out the fields after `nodes` if they are empty."""
 
     policy: str
     nodes: int | None
+    """The fewest nodes that meet the goal. None if no number does, or if there are `doubts`."""
     queues: str | None = None
+    """The name of the simulated set of queues."""
     estimate: int | None = None
+    """If `nodes` is None: the number found despite the `doubts`, or for only the counted jobs."""
     for_gpu_jobs_alone: int | None = None
+    """The smaller number that would be enough if only the jobs with GPUs ran."""
     doubts: tuple[GoalDoubt, ...] = ()
+    """Why the runs cannot tell the number."""
     notes: tuple[str, ...] = ()
+    """Sentences about the jobs that the goal ignores."""
 
     @property
     def searched_node_count(self) -> int | None:
@@ -73,7 +74,7 @@ def reasons_to_doubt_node_count(
     if load.with_fractions:
         jobs = count_noun(load.with_fractions, "job")
         doubts.append(
-            GoalDoubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
+            GoalDoubt("leftOut", f"The runs leave out the GPUs of {jobs}: GPU fractions are not simulated.")
         )
     if far := next(filter(None, (describe_simulation_mismatch(goal, each) for each in unchanged)), None):
         doubts.append(
@@ -96,7 +97,7 @@ def simulation_accuracy_notes(goal: WaitGoal, unchanged: Sequence[RealAndRunWait
     if unchanged is None:
         yield "The real nodes are not known, so no run was checked against the recorded waits."
     elif near := next(filter(None, (describe_goal_barely_missed(goal, each) for each in unchanged)), None):
-        yield f"Runs are not exact to a few seconds. With the unchanged cluster, {near}."
+        yield f"Simulated waits can be off by a few seconds. With the unchanged cluster, {near}."
 
 
 def notes_on_jobs_outside_goal(
@@ -125,7 +126,7 @@ def notes_on_jobs_outside_goal(
     elif for_counted is not None and for_counted < run.nodes:
         yield (
             f"The jobs that can use this kind of node need {count_noun(for_counted, 'node')}. "
-            "The further nodes make room for jobs that can run only on other kinds."
+            "The additional nodes free capacity for jobs that can run only on other kinds."
         )
     if sets.without_gpus:
         jobs = f"{count_noun(len(sets.without_gpus), 'job')} without GPUs"

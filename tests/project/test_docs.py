@@ -24,7 +24,7 @@ DOCS = REPO / "docs"
 
 
 def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None:
-    assert "](../deploy/cli-role.yaml)" in (DOCS / "reference/commands.md").read_text(encoding="utf-8")
+    assert "](../../deploy/cli-role.yaml)" in (DOCS / "reference/commands.md").read_text(encoding="utf-8")
     rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
     lease = rules.pop()
     assert (lease["resources"], lease["resourceNames"], lease["verbs"]) == (["leases"], ["ganger"], ["get"])
@@ -34,7 +34,12 @@ def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None
 
 
 @pytest.mark.parametrize(
-    ("index", "pattern"), [("README.md", "docs/*.md"), ("docs/decisions/README.md", "0*.md")]
+    ("index", "pattern"),
+    [
+        ("README.md", "docs/*.md"),
+        ("docs/reference/README.md", "[a-z]*.md"),
+        ("docs/decisions/README.md", "0*.md"),
+    ],
 )
 def test_an_index_links_to_every_page(index: str, pattern: str) -> None:
     folder, text = (REPO / index).parent, (REPO / index).read_text(encoding="utf-8")

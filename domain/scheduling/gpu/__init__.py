@@ -8,4 +8,9 @@
 `reservations` combines rules 4 and 5, and `draining` chooses the nodes for both, by `expected_ends`.
 When things fail, `avoided_nodes` steers jobs away from refusing nodes, and `preemption_pauses` pauses
 preemptors. Start with `policy.py`, which shows where each rule enters the cycle.
+
+The settings of a new rule go into `kube/policy.py`. The reducer and `group_to_try.py` cannot import a policy,
+so they read the settings in `State.policy`. If a rule lets a refused gang start, `candidates.py` and
+`retry.py` must not skip that gang, and `Policy.next_decision_time` must return the time of that start.
+A property in test_fair_order.py compares these shortcuts with trying every gang.
 """

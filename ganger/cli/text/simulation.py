@@ -22,7 +22,7 @@ def summary_lines(summary: SimulationSummary) -> list[str]:
                 f"p95 {format_duration(waits.p95_us)}, max {format_duration(waits.max_us)}"
             ),
         ),
-        ("Longest wait:", summary.longest or "none"),
+        ("Longest-waiting gang:", summary.longest or "none"),
         ("GPU use:", _format_gpu_use_percent(summary.gpu_permille)),
         ("Time simulated:", format_duration(summary.span_us)),
     ]

@@ -1,0 +1,34 @@
+"""The manual stays short, its guide begins with examples, and the pages that the code names exist."""
+
+import re
+
+import pytest
+
+from support.paths import REPO
+
+GUIDE = sorted(REPO.glob("docs/*.md"))
+SHIPPED_FOLDERS = ("api", "deploy", "domain", "examples", "ganger", "migrations", "store")
+
+
+@pytest.mark.parametrize(
+    ("pattern", "limit"), [("README.md", 1_000), ("CONTRIBUTING.md", 1_500), ("docs/*.md", 20_000)]
+)
+def test_pages_stay_within_their_number_of_words(pattern, limit):
+    assert 0 < sum(len(page.read_text(encoding="utf-8").split()) for page in REPO.glob(pattern)) <= limit
+
+
+@pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.name)
+def test_guide_page_begins_with_an_example(page):
+    text = page.read_text(encoding="utf-8")
+    introduction, _ = re.split(r"^(?:    [$>] |```python)", text, maxsplit=1, flags=re.MULTILINE)
+    assert len(introduction.split()) <= 120
+
+
+def test_pages_that_messages_and_comments_name_exist():
+    files = (path for folder in SHIPPED_FOLDERS for path in (REPO / folder).rglob("*"))
+    texts = (
+        path.read_text(encoding="utf-8") for path in files if path.suffix in (".py", ".yaml", ".txt", ".html")
+    )
+    named = {page for text in texts for page in re.findall(r"\bdocs/[\w/-]+\.md", text)}
+    assert named
+    assert sorted(page for page in named if not (REPO / page).is_file()) == []
