@@ -112,6 +112,8 @@ class State:
         self.specs = SpecCache()
         self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
         self.gpu_claims = GpuClaims()
+        self.gpu_resources: tuple[str, ...] = ()
+        """The further resources and DeviceClasses that answers count as GPUs: a policy's, or a recorder's."""
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
@@ -131,11 +133,6 @@ class State:
     def policy(self) -> GpuPolicy | None:
         """The settings of the scheduling policy `gpu`; None if it is off or ganger only observes."""
         return self.gpu.policy
-
-    @property
-    def gpu_resources(self) -> tuple[str, ...]:
-        """The further resources and DeviceClasses that answers count as GPUs: a policy's, or a recorder's."""
-        return self.gpu_claims.named or (() if self.observed is None else self.observed.gpu_resources)
 
     @property
     def pods_by_node(self) -> PodsByNode:
@@ -163,6 +160,7 @@ class State:
         self.config, self.gpu.policy = config, None if self.is_observe_only else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
+        self.gpu_resources = self.gpu_claims.named or (self.observed.gpu_resources if self.observed else ())
         self.nodes.set_gpu_resources(self.gpu_claims.named)
         self._count_gpu_devices()
 

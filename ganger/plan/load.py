@@ -218,7 +218,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         """Yield the GPUs that each job requests, in cards. A slice counts as its share of a card."""
         added = (NodeAdded(key=each.name, object=msgspec.Raw(each.manifest)) for each in self.nodes)
         fold(state := State(), [Event(position, 0, each) for position, each in enumerate(added, 1)])
-        state.gpu_claims.named = self.gpu_resources
+        state.gpu_resources = self.gpu_resources
         counts = GpuCounts(state)
         of_pod = {
             n: counts.of_spec(self.templates[n].namespace, spec).own

@@ -78,6 +78,8 @@ class RecordedJobs:
         self, lives: Iterable[ObservedPodLife], templates: TemplateIndex, begin: int, end: int
     ) -> None:
         self._templates, self.begin, self._end = templates, begin, end
+        self.has_estimates = False
+        """Whether the run time of a built job had to be estimated."""
         times: dict[object, list[int]] = {}
         for life in lives:
             if life.bound_us is not None and life.ended_us is not None and not life.is_cut_short:
@@ -168,6 +170,7 @@ class RecordedJobs:
             return life.ended_us - life.bound_us
         if not life.pod.spec.ends and (life.ended_us is None or life.is_cut):
             return None
+        self.has_estimates = True
         known = (self._medians[each] for each in _similar_pod_keys(life) if each in self._medians)
         usual = next(known, _DEFAULT_RUN_TIME_S * SECOND)
         return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)

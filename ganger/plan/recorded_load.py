@@ -70,7 +70,7 @@ class LoadBuilder:
         self._complete: set[str] = set()
         """The uids of the root groups that have had their quorum."""
         self._nodes = RecordedNodes(state)
-        self._has_volumes = self._has_domains = False
+        self._has_volumes = self._has_domains = self._has_estimates = False
         self._with_fractions: set[str] = set()
         self._queues = RecordedQueues(state)
         self._workloads = RecordedWorkloads(self._tracker, self._templates, self._group_template_number)
@@ -259,6 +259,7 @@ class LoadBuilder:
                 left_out["never had all their Pods, or kept their gates"] += 1
             elif job.submitted_us <= until:
                 jobs.append(job)
+        self._has_estimates = recorded.has_estimates
         return jobs, unsure + without_gpus, without_gpus
 
     def _unmodelled_feature_notes(self) -> list[str]:
@@ -267,11 +268,13 @@ class LoadBuilder:
             {name for end, name in _QUEUE_SYSTEMS.items() if any(kind.endswith(end) for kind in kinds)}
         )
         unknown = [name for name in systems if name != "Kueue" or not self._queues.has_queues]
+        estimated = "the run times of unfinished jobs (they run as long as similar jobs did, or else an hour)"
         return [
             *(f"the queues of {name} (jobs wait only for nodes)" for name in unknown),
             *sorted(self._workloads.limits),
             *(["volumes (they do not restrict a Pod's nodes)"] if self._has_volumes else []),
             *(["exclusive topology (jobs keep their recorded racks)"] if self._has_domains else []),
+            *([estimated] if self._has_estimates else []),
         ]
 
 

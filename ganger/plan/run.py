@@ -168,6 +168,7 @@ class RunController(JobController[_ActiveJob]):
         if config.gpu is not None and not config.gpu.gpu_resources:
             config = replace(config, gpu=replace(config.gpu, gpu_resources=load.gpu_resources))
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
+        self._state.gpu_resources += load.gpu_resources  # they count as GPUs under each policy
         self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon_added_event)
 
     def submit(self, job: LoadJob, number: int) -> None:

@@ -187,6 +187,9 @@ class Recorder:
             self._commit_buffered_changes()
         observed = self._cluster.state.observed
         if observed is not None and observed.gpu_resources != self._gpu_resources:
+            for name in observed.gpu_resources:
+                if name not in self._gpu_resources and self._hook is None:
+                    log.warning("%s no longer counts as a GPU: give --gpu-resource at each start", name)
             self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
         try:

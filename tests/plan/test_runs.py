@@ -2,6 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import msgspec
 import pytest
 
 from ganger.cli.policies import default_policy_config
@@ -153,6 +154,17 @@ def test_run_time_is_observed_or_estimated_from_similar_jobs(sqlite_store):
     )
     story.then(0, *job("goes-on", 8)).then(0, *job("waits", 8)).then(500, node("late"))
     assert run_times(story.load()) == {"ended": [100], "service": [None], "goes-on": [500], "waits": [100]}
+    assert [each.partition(" (")[0] for each in story.load().limits] == ["the run times of unfinished jobs"]
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+def test_named_gpu_resource_gives_the_same_figures_as_a_known_one(tmp_path, policy):
+    load = load_of_trace(made_up_trace(tmp_path, jobs=40, nodes=4))
+    text = msgspec.msgpack.encode(load).replace(b"nvidia.com/gpu", b"nvidia.com/l40")
+    named = msgspec.structs.replace(
+        msgspec.msgpack.decode(text, type=type(load)), gpu_resources=("nvidia.com/l40",)
+    )
+    assert run(named, policy) == run(load, policy)
 
 
 def test_measured_run_time_is_not_rounded_to_whole_seconds(sqlite_store):
