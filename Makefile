@@ -65,7 +65,7 @@ soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills 
 	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
 
 docs: .venv/dev ## write the generated parts of the manual, and the outputs of its examples
-	$(VENV_PYTHON) -m pytest tests/manual --rewrite-golden $(ARGS)
+	$(VENV_PYTHON) -m pytest tests/manual -m 'not slow' --rewrite-golden $(ARGS)
 
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.pages.pictures

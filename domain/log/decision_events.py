@@ -263,6 +263,7 @@ class PodAssumed(Fact, frozen=True, kw_only=True):
     """A Pod has its resources on `node`, and waits for its volumes or devices before it is bound.
 
     Comes after the GroupAttempted of its batch. BindingCompleted or BindingFailed follows in a later batch.
+    `ganger schedule` writes this event for every Pod that it places.
     """
 
     group: str | None = None

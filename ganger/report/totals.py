@@ -101,7 +101,7 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """
 
     name: str
-    """The namespace, queue, size, model, value of the label or job that the group stands for, or `total`."""
+    """The group's namespace, queue, size, model, label value or job. The JSON's total has `total`."""
     jobs: int
     """How many jobs were created in the window."""
     not_started: int

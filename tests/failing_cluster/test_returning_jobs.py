@@ -441,7 +441,7 @@ def test_why_advises_job_blocked_by_kept_capacity_to_wait_for_expiry(cluster):
     crash(cluster, cluster.train)
     told = answer(cluster, cluster.small)
     assert told.would_help[0].change.startswith("wait until the reservation expires")
-    assert f"until {rfc3339(cluster.objects.now + HOUR)} if its new Pods wait" in told.findings[0].text
+    assert f"most until {rfc3339(cluster.objects.now + HOUR)} if its new Pods wait" in told.findings[0].text
 
 
 def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster):

@@ -12,7 +12,6 @@ import pytest
 from support.commands.forking import search_path
 from support.paths import REPO
 from support.suite.golden import GoldenBlock
-from support.suite.rounds import sample
 
 README = REPO / "README.md"
 TEXT = README.read_text(encoding="utf-8")
@@ -30,7 +29,7 @@ def run(script: str, folder: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
-@pytest.mark.parametrize("line", sample(SHOWN, every=3), ids=lambda line: line.split()[2])
+@pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.split()[2])
 def test_readme_output_blocks_match_actual_command_output(
     line: str, tmp_path: Path, golden_block: GoldenBlock
 ) -> None:

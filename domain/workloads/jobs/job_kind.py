@@ -230,7 +230,8 @@ def _parse_path(path: str, field: str) -> Steps:
     if private := next(filter(_PRIVATE.search, steps), None):
         raise ValueError(f"must not lead through {private}, which can have secrets")
     if (endings := _TEXT_FIELDS.get(field)) and not steps[-1].lower().endswith(endings):
-        raise ValueError(f"its text is logged, so its last field must end in {' or '.join(endings)}")
+        rule = f"its text is logged, so its last field must end in {' or '.join(endings)}"
+        raise ValueError(f"{rule}; if your kind has no such field, leave {field} out")
     if field == "phase" and not path.removeprefix(ROOT).startswith(".status."):
         raise ValueError("must begin with .status")
     return steps

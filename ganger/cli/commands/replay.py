@@ -23,7 +23,7 @@ from ganger.cli.settings import Settings, pass_settings
 @click.option(
     "--against-current",
     is_flag=True,
-    help="Also repeat decisions that other revisions of the rules made.",
+    help="Also repeat decisions that later or unknown revisions of the rules made.",
 )
 @output_option("json")
 @pass_settings

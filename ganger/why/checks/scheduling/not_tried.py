@@ -30,7 +30,7 @@ class NotAttemptedCheck(Check):
     - `scheduling.minimum`: A gang has fewer Pods than its minimum, or a tree of groups has too few complete
       groups.
     - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
-      See docs/schedule.md#one-rack.
+      See docs/reference/scheduler.md#topology.
     - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist.
     - `scheduling.missingClaim`: A ResourceClaim of a Pod, or its template, does not exist or cannot be used.
     - `scheduling.inLine`: The Pods wait for ganger's first scheduling attempt.

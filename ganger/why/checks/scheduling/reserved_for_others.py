@@ -240,7 +240,7 @@ def describe_reservation_end(reservation: Reservation) -> str:
         return "until the gang is whole"
     later = reservation.return_end_us if (reservation.return_end_us or 0) > reservation.until_us else None
     return f"until {rfc3339(reservation.until_us)}" + (
-        f", or until {rfc3339(later)} if its new Pods wait" if later else ""
+        f", or at most until {rfc3339(later)} if its new Pods wait" if later else ""
     )
 
 

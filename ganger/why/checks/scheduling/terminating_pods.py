@@ -106,8 +106,8 @@ def _with_unreachable_toleration(pod: Pod) -> Pod:
 class OwnPodsStuckTerminatingCheck(Check):
     """A Pod of the job is stuck in `Terminating`, and is replaced only once it has ended.
 
-    Its containers may still run. So shut down the machine of an unreachable Node before you delete the Node,
-    or give it the taint `node.kubernetes.io/out-of-service`.
+    Its containers may still run. So first shut down the machine of an unreachable Node. Only then delete the
+    Node, or give it the taint `node.kubernetes.io/out-of-service`.
     """
 
     codes = (Code.SCHEDULING_MEMBER_STUCK,)
