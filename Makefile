@@ -55,7 +55,7 @@ lint: .venv/dev ## check style, types and imports
 	.venv/bin/lint-imports --no-logo
 
 format: .venv/dev ## rewrite the code in the style that lint checks
-	$(VENV_PYTHON) -m ruff check --fix .
+	$(VENV_PYTHON) -m ruff check --fix-only .
 	$(VENV_PYTHON) -m ruff format .
 
 bench: .venv/dev ## measure; ONLY=fold measures one thing

@@ -31,7 +31,7 @@ def main() -> int:
     if not names:
         return _cannot_run(f"no situation that can run here has {' or '.join(options.only)} in its name")
     if not options.context and not has_programs():
-        return _cannot_run("KUBEBUILDER_ASSETS names no folder with a control plane: see CONTRIBUTING.md")
+        return _cannot_run("KUBEBUILDER_ASSETS names no folder with a control plane: see tests/README.md")
     if not kubectl:
         return _cannot_run("kubectl is missing: it is neither in KUBEBUILDER_ASSETS nor in PATH")
     if not options.context and (lacking := guest.missing_prerequisite()):

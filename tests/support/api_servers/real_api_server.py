@@ -1,6 +1,6 @@
 """A real control plane on the loopback address, where the variable KUBEBUILDER_ASSETS names its programs.
 
-There are no packages of them for Python. CONTRIBUTING.md says where to get them.
+There are no packages of them for Python. tests/README.md says where to get them.
 """
 
 import json
