@@ -65,8 +65,8 @@ def main() -> int:
         "\nAll checks passed. Try next:\n"
         f"  .venv/bin/ganger --store {STORE} why {kind} {name} --at {at_first} --level 2\n"
         f"  .venv/bin/ganger --store {STORE} replay  # decides all again, and compares\n"
-        f"  .venv/bin/ganger --store {STORE} serve\n"
-        f"  # and open http://127.0.0.1:8470/ui?at={at_first}, when {name} began to wait"
+        f"  .venv/bin/ganger --store {STORE} serve"
+        f"  # open http://127.0.0.1:8470/ui?at={at_first}, when the wait began"
     )
     report = ("report", "--by", "size")
     question = "Where did the GPUs and the waiting go?"

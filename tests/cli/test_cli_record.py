@@ -197,6 +197,7 @@ def test_why_names_the_missing_clusterrole_rule_for_deployments(
         server.put(POD, web)
     recorder.start()
     recorder.wait_for_note("missing in the role")
+    wait_for(lambda: all(key.partition("/")[2] in ganger("get", "pods").out for key in server.objects(POD)))
     wait_for(lambda: "out of date" not in ganger("why", "podgroup/llama").out.lower())
 
     def told(*options: str) -> str:
