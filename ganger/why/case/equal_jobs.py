@@ -136,13 +136,14 @@ def _job_equality_key(case: Case) -> Hashable:
 
 
 def _templates_equality_key(case: Case) -> Hashable:
-    """Return a key of the Pod templates, without the labels that name the job: no check reads those."""
+    """Return a key of the Pod templates, without Pod names and labels that name the job."""
     top = case.job.parts[0]
     assert top.reader is not None
     assert top.manifest is not None
     assert top.facts is not None
 
-    def without_job_labels(role: PodRole) -> PodRole:
+    def without_job_name(role: PodRole) -> PodRole:
+        role = role._replace(naming=role.naming and role.naming._replace(name=""))
         if role.template is None:
             return role
         metadata = role.template.get("metadata") or {}
@@ -150,7 +151,7 @@ def _templates_equality_key(case: Case) -> Hashable:
         return role._replace(marks=(), template={**role.template, "metadata": {**metadata, "labels": labels}})
 
     reserved = top.reader.roles_for_quota(top.manifest, top.facts)
-    roles = [list(map(without_job_labels, each)) for each in (reserved, case.job.missing)]
+    roles = [list(map(without_job_name, each)) for each in (reserved, case.job.missing)]
     return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 
 

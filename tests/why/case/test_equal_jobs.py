@@ -13,9 +13,11 @@ from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
+from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.scheduling.no_room import PodsDoNotFitCheck
 from ganger.why.question import why_job
 from ganger.why.waiting import overview
+from ganger.why.waiting.many_jobs import ManyJobs
 from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.build import group, node, pod
 from support.questions.asking import codes
@@ -79,6 +81,20 @@ def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_at_most_once(
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         assert len(unstarted_jobs(cluster, cluster.state, cluster.state.at, None)) == 30
     assert built == Counter(QuotaTree=1, QuotaCycles=int(has_free_quota or strategy == "StrictFIFO"))
+
+
+@pytest.mark.parametrize("completion_mode", ["NonIndexed", "Indexed"])
+def test_suspended_jobs_that_differ_only_in_their_names_share_one_analysis(completion_mode, tmp_path):
+    write_sweep(file := tmp_path / "sweep.json", 6, 1)
+    objects = json.loads(file.read_text())["items"]
+    for each in objects:
+        each["metadata"].setdefault("creationTimestamp", "2026-01-01T00:00:00Z")
+        if each["kind"] == "Job":
+            each["spec"]["completionMode"] = completion_mode
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        jobs = ManyJobs(cluster, cluster.state, cluster.state.at)
+        cases = [jobs.case_of(Ref("Job", "team", f"wait-{number}")) for number in range(6)]
+        assert {representative_case(each).ref.name for each in cases} == {"wait-0"}
 
 
 def counting(init, built):
