@@ -11,6 +11,7 @@ from ganger.why.answer.headline import describe_remedy_test_result, headline_of,
 from ganger.why.counterfactuals import more_nodes, search_budget
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
+from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, batch_job, owned
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing
@@ -106,6 +107,19 @@ def test_first_remedy_in_a_full_cluster_is_untested_and_the_job_then_waits():
     answered = ask_why(*job("large", 64, nodeName="n"), *job("train", 8, 2, nodeSelector={"pool": "none"}))
     assert answered.would_help[0].then_waits
     assert not answered.would_help[0].proved
+
+
+@pytest.mark.parametrize(("busy", "free"), ["ab", "ba"])
+@pytest.mark.parametrize(
+    ("kind", "closed"), [("labelNodes", {}), ("uncordon", {"labels": {"pool": "x"}, "unschedulable": True})]
+)
+def test_remedy_that_ends_in_a_wait_opens_the_node_that_is_free_now(busy, free, kind, closed):
+    nodes = node("n", labels={"pool": "x"}), node("a", **closed), node("b", **closed)
+    running = *job("one", 8, nodeName="n"), *job("two", 8, nodeName=busy)
+    members = (pod(f"train-{each}", cpu="8", group="train", nodeSelector={"pool": "x"}) for each in range(2))
+    answered = answer([*nodes, *running, group("train", 2), *members], "PodGroup/default/train", forks=300)
+    (remedy,) = (each for each in answered.would_help if each.kind == kind)
+    assert (remedy.then_waits, remedy.subjects) == (True, (f"Node/{free}",))
 
 
 @pytest.mark.parametrize(("rivals", "has_time"), [((), True), (job("older", 8, 1), False)])

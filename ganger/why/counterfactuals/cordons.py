@@ -57,8 +57,9 @@ def search_fewest_nodes(
     """Yield a remedy that changes as few of `nodes` as the job needs to start; `make` builds it.
 
     Nodes that only a taint or cordon rules out are preferred, and among them those with more room.
+    If that is equal once the running jobs have ended, the nodes that have more room now come first.
     """
-    every = list(nodes)
+    every = sorted(nodes, key=lambda name: (-context.shortfall_before_jobs_end.count_fitting_on(name), name))
     ordered, enough = context.shortfall.nodes_by_room(every, _MAX_NODES)
     suitable, needed = context.shortfall.nodes_by_room(
         _nodes_fitting_but_for_taints(context, every), _MAX_NODES

@@ -40,6 +40,7 @@ class SearchContext:
 
     `stored` returns the manifest for a kind and key. `workload_of` returns a Pod's owner, such as
     `Job/default/llama`, and `job_of` its whole job. `imposed` are nodeSelector entries added by a queue.
+    If the running jobs were removed from `state`, `before_jobs_end` is the state that still has them.
     """
 
     state: State
@@ -48,6 +49,7 @@ class SearchContext:
     workload_of: Callable[[Pod], str | None]
     job_of: Callable[[Pod], OtherJob]
     imposed: Collection[tuple[str, str]] = ()
+    before_jobs_end: State | None = None
 
     @cached_property
     def waiting_pods(self) -> list[Pod]:
@@ -63,15 +65,20 @@ class SearchContext:
 
     @cached_property
     def shortfall(self) -> RoomShortfall:
+        return self._shortfall_in(self.state)
+
+    @cached_property
+    def shortfall_before_jobs_end(self) -> RoomShortfall:
+        return self.shortfall if self.before_jobs_end is None else self._shortfall_in(self.before_jobs_end)
+
+    def _shortfall_in(self, state: State) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
         needed = (
             len(self.waiting_pods)
             if root is None
             else count_missing_pods(self.state, self.state.forest.tree(root))
         )
-        return RoomShortfall(
-            self.state, self.pods_to_place, needed, None if root is None else root.topology_key
-        )
+        return RoomShortfall(state, self.pods_to_place, needed, None if root is None else root.topology_key)
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:

@@ -96,10 +96,10 @@ class RoomShortfall:
     def nodes_by_room(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
         """Return `nodes` sorted by most room, and how many are needed for the Pods that lack room.
 
-        No more than `most` are returned, unless more are needed.
+        Nodes with equal room keep their order. No more than `most` are returned, unless more are needed.
         """
         room = {node: int(self._room[self._row[node]]) for node in nodes}
-        ordered = sorted(room, key=lambda node: (-room[node], node))
+        ordered = sorted(room, key=lambda node: -room[node])
         sums = enumerate(accumulate(room[node] for node in ordered), 1)
         enough = next((count for count, total in sums if total >= self.missing), 0)
         return ordered[: max(most, enough)], enough

@@ -14,6 +14,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
@@ -141,6 +142,7 @@ class JobSearch:
             imposed=kueue_node_selector(self._case),
             job_of=partial(other_job_of, self._asked),
             only=only,
+            before_jobs_end=None if trial is self._trial else self._trial.state,
         )
 
 
@@ -162,6 +164,7 @@ def search_changes_on(
     imposed: Collection[tuple[str, str]] = (),
     job_of: Callable[[Pod], OtherJob],
     only: Sequence[Finder] = (),
+    before_jobs_end: State | None = None,
 ) -> HelpfulChanges:
     """Search for changes that would start a pending Pod or group on a cluster copy, left unchanged.
 
@@ -204,7 +207,7 @@ def search_changes_on(
 
     with budget_interrupts_cel(budget):
         return find_helpful_changes(
-            SearchContext(state, entity, stored_manifest, workload_of, job_of, imposed),
+            SearchContext(state, entity, stored_manifest, workload_of, job_of, imposed, before_jobs_end),
             try_edits,
             budget,
             only,
