@@ -41,7 +41,7 @@ from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 5
+FORMAT: Final = 6
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -199,7 +199,8 @@ class JobTracker:
             ): self._recount_gpus_for_slice,
             (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._recount_gpus_for_claim,
             (ev.ResourceClaimTemplateAdded,): lambda added: parts.recount_jobs_lacking_claims(added.key),
-            (ev.SchedulerConfigured, ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
+            (ev.SchedulerConfigured,): self._recount_all_gpus,
+            (ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
                 lambda seen: self._recount_node_gpus(sorted(self.state.node_records), seen)
             ),
         }
@@ -227,8 +228,12 @@ class JobTracker:
 
     def _apply_cluster_observed(self, observed: ev.ClusterObserved) -> None:
         self._pods.seen = self._observation_time(self._pods.seen.at)
-        self._recount_node_gpus(sorted(self.state.node_records), observed)
-        for key in sorted(self.state.pods):  # `gpu_resources` may have changed
+        self._recount_all_gpus(observed)
+
+    def _recount_all_gpus(self, cause: ev.ClusterObserved | ev.SchedulerConfigured) -> None:
+        """Recount the GPUs of all nodes and Pods, since `cause` may have changed `gpu_resources`."""
+        self._recount_node_gpus(sorted(self.state.node_records), cause)
+        for key in sorted(self.state.pods):
             self._pods.recount_gpus(key)
 
     def _update_node_capacity(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.gpus.cards import CARD
+from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json, decode_line
@@ -302,3 +303,11 @@ def test_job_times_in_a_listed_cluster_come_from_object_timestamps(tmp_path):
         "serve": (9000, 9000, 9005, 9005, None),
     }
     assert (rows[0].gpus / CARD, gpu_seconds(rows[0].allocated)) == (4, 2 * (90 + 130 + 199 + 149))
+
+
+def test_waiting_pod_is_recounted_when_the_configuration_names_its_resource_as_a_gpu():
+    waiting = thing("Pod", "waits", spec=spec_of({"nvidia.com/h100": "4"}, {"nvidia.com/h100": "4"}))
+    created = ev.PodAdded(key="team/waits", object=msgspec.Raw(canonical_json(waiting)))
+    named = ev.SchedulerConfigured(gpu=GpuPolicy(gpu_resources=("nvidia.com/h100",)))
+    (row,), _ = track_jobs([ev.Event(1, BEGIN, created), ev.Event(2, BEGIN + SECOND, named)])
+    assert gpu_seconds(row.waiting, BEGIN + 11 * SECOND) == 40
