@@ -187,9 +187,14 @@ class Recorder:
             self._commit_buffered_changes()
         observed = self._cluster.state.observed
         if observed is not None and observed.gpu_resources != self._gpu_resources:
+            unless = (
+                "you give --gpu-resource at each start"
+                if self._hook is None
+                else "the scheduler's policy gpu has it in gpuResources"
+            )
             for name in observed.gpu_resources:
-                if name not in self._gpu_resources and self._hook is None:
-                    log.warning("%s no longer counts as a GPU: give --gpu-resource at each start", name)
+                if name not in self._gpu_resources:
+                    log.warning("%s no longer counts as a GPU, unless %s", name, unless)
             self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
         try:

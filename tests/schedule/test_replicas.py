@@ -50,6 +50,14 @@ def test_scheduler_continues_a_recorders_log_and_binds_only_its_own_pods(world, 
     assert world.server.lease["spec"]["holderIdentity"] == ""
 
 
+def test_scheduler_warns_that_it_drops_the_gpu_resources_of_the_recorder(world, sqlite_path, caplog):
+    with world.running(sqlite_path, schedules=False, gpu_resources=("nvidia.com/h100",)) as recorder:
+        recorder.until(lambda state: state.gpu_resources)
+    with world.running(sqlite_path) as replica:
+        replica.until(lambda state: not state.gpu_resources)
+    assert "nvidia.com/h100 no longer counts as a GPU, unless the scheduler's policy" in caplog.text
+
+
 def test_recorder_is_rejected_while_scheduler_runs_then_unassumes_its_pods(world, sqlite_path):
     world.server.takes_bindings = False
     world.add_gang("a")

@@ -59,7 +59,7 @@ class World:
             self.server.put(POD, {**member, "spec": {**member["spec"], "schedulerName": scheduler}})
 
     @contextmanager
-    def running(self, location, *, schedules=True, config=None):
+    def running(self, location, *, schedules=True, config=None, gpu_resources=()):
         with (
             closing(open_store(str(location), create=True)) as store,
             closing(ApiClient(resolve_cluster_access(None, self.kubeconfig))) as client,
@@ -71,7 +71,7 @@ class World:
                     process.cluster, client, SchedulerRole("ganger"), config=config, steady=process.steady
                 )
                 if schedules
-                else Recorder(process.cluster, client)
+                else Recorder(process.cluster, client, gpu_resources=gpu_resources)
             )
             process.task = threads.submit(process.follower.run)
             try:
