@@ -58,6 +58,14 @@ def prod() -> Iterator[ScriptedApiServer]:
         yield server
 
 
+def expected_exit_code(command, shown):
+    """Each `whatif` of the manual affects a job, and each `why` is about a job that waits or is Scheduled."""
+    if "    error: " in shown:
+        return 2
+    ends_with_question = re.search(r"ganger (why|whatif) [^|;&]*$", command)
+    return 1 if ends_with_question and " is Scheduled" not in shown else 0
+
+
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.relative_to(REPO).as_posix())
 def test_each_command_prints_what_its_page_shows(page, prod, tmp_path, golden_page):
     (tmp_path / "examples").symlink_to(REPO / "examples")
@@ -80,7 +88,7 @@ def test_each_command_prints_what_its_page_shows(page, prod, tmp_path, golden_pa
             text=True,
             check=False,
         )
-        assert done.returncode in ((2,) if "    error: " in shown else (0, 1)), (command, done.stdout)
+        assert done.returncode == expected_exit_code(command, shown), (command, done.stdout)
         printed = indent("".join(f"{line.rstrip()}\n" for line in done.stdout.splitlines()), "    ")
         is_as_shown = re.fullmatch(".*?".join(map(re.escape, shown.split("…"))), printed, re.DOTALL)
         return block[0] if is_as_shown else f"    $ {command}\n{printed}"
