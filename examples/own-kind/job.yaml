@@ -5,7 +5,7 @@ spec:
   suspend: false
   replicaSpecs:
     worker:
-      replicas: 5
+      replicas: 2
       template:
         spec:
           containers:

@@ -440,7 +440,7 @@ def _add_submitted_job(page: TextLines, job: SubmittedJob, facts: Iterable[tuple
     rows += facts
     rows += [("Warning", sentence) for sentence in job.warnings]
     rows += [("Assumed", sentence) for sentence in job.assumed]
-    rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
+    rows += [("Not checked", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
     remedies = distinct_remedies(job.would_help)
     shown = [each for each in remedies if each.level == 1][:_MAX_REMEDIES]
     rows += [("Would help", line) for each in shown for line in remedy_lines(each, page.fact_width)]
