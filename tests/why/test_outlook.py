@@ -109,17 +109,39 @@ def test_first_remedy_in_a_full_cluster_is_untested_and_the_job_then_waits():
     assert not answered.would_help[0].proved
 
 
-@pytest.mark.parametrize(("busy", "free"), ["ab", "ba"])
-@pytest.mark.parametrize(
-    ("kind", "closed"), [("labelNodes", {}), ("uncordon", {"labels": {"pool": "x"}, "unschedulable": True})]
-)
-def test_remedy_that_ends_in_a_wait_opens_the_node_that_is_free_now(busy, free, kind, closed):
-    nodes = node("n", labels={"pool": "x"}), node("a", **closed), node("b", **closed)
-    running = *job("one", 8, nodeName="n"), *job("two", 8, nodeName=busy)
-    members = (pod(f"train-{each}", cpu="8", group="train", nodeSelector={"pool": "x"}) for each in range(2))
-    answered = answer([*nodes, *running, group("train", 2), *members], "PodGroup/default/train", forks=300)
+@pytest.mark.parametrize(("busy", "best"), [("x", "y"), ("y", "x"), ("xy", "x")])
+@pytest.mark.parametrize("small_racks", [0, 70])
+@pytest.mark.parametrize("kind", ["labelNodes", "uncordon"])
+def test_remedy_that_ends_in_a_wait_opens_the_emptiest_node_that_helps(busy, best, small_racks, kind):
+    def closed_node(name, rack):
+        is_cordoned = kind == "uncordon"
+        return node(name, labels={"rack": rack, **(pool if is_cordoned else {})}, unschedulable=is_cordoned)
+
+    pool = {"pool": "train"}
+    in_one_rack = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if small_racks else {}
+    objects = [
+        node("n", labels={"rack": "large", **pool}),
+        *(closed_node(name, "large") for name in "xy"),
+        *(closed_node(f"alone-{each}", f"small-{each}") for each in range(small_racks)),
+        *(each for name in ("n", *busy) for each in job(f"on-{name}", 8, nodeName=name)),
+        group("train", 2, **in_one_rack),
+        *(pod(f"train-{each}", cpu="8", group="train", nodeSelector=pool) for each in range(2)),
+    ]
+    answered = answer(objects, "PodGroup/default/train", forks=300)
     (remedy,) = (each for each in answered.would_help if each.kind == kind)
-    assert (remedy.then_waits, remedy.subjects) == (True, (f"Node/{free}",))
+    assert (remedy.then_waits, remedy.subjects) == (True, (f"Node/{best}",))
+
+
+def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only_node():
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "train"}}}
+    service, (train, member) = server(1), job("train", 4, 2)
+    service["spec"]["affinity"] = {
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
+    }
+    member["metadata"]["labels"] = {"app": "train"}
+    answered = answer([node("n"), service, *job("large", 7, nodeName="n"), train, member], TRAIN, forks=300)
+    assert answered.outlook == "stuck"
+    assert default_advice(answered)[0] == "add a node like n (tested)"
 
 
 @pytest.mark.parametrize(("rivals", "has_time"), [((), True), (job("older", 8, 1), False)])

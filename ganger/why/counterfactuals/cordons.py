@@ -65,7 +65,7 @@ def search_fewest_nodes(
         _nodes_fitting_but_for_taints(context, every), _MAX_NODES
     )
     ordered, enough = list(dict.fromkeys((*suitable, *ordered))), needed or enough
-    if first := _nodes_to_reopen_for_gang(context, set(every)):
+    if first := _nodes_to_reopen_for_gang(context, every):
         ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
     proved = prover.find_fewest_items(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
@@ -79,13 +79,15 @@ def _nodes_fitting_but_for_taints(context: SearchContext, names: Iterable[str]) 
     )
 
 
-def _nodes_to_reopen_for_gang(context: SearchContext, names: set[str]) -> list[str]:
-    """Return the fewest nodes to untaint or uncordon so that the gang fits in one topology domain."""
+def _nodes_to_reopen_for_gang(context: SearchContext, names: Sequence[str]) -> list[str]:
+    """Return the fewest of `names` to open so that the gang fits in one domain. Earlier names win a tie."""
     if not (names and context.groups):
         return []
     pod = context.waiting_pods[-1]  # a leader, which is unlike the other members, is mostly the oldest
+    order = {name: index for index, name in enumerate(names)}
     for domain in closed_domains_for_group(context.state, context.groups[0], pod, context.state.at):
-        if nodes := domain.fewest_nodes_to_open(lambda node: node.name in names):
+        ranked = sorted(domain.nodes, key=lambda each: (-each.now, order.get(each.node.name, 0)))
+        if nodes := domain._replace(nodes=ranked).fewest_nodes_to_open(lambda node: node.name in order):
             return [node.name for node in nodes]
     return []
 

@@ -96,10 +96,21 @@ class RoomShortfall:
     def nodes_by_room(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
         """Return `nodes` sorted by most room, and how many are needed for the Pods that lack room.
 
-        Nodes with equal room keep their order. No more than `most` are returned, unless more are needed.
+        The nodes of a topology domain stay together. Of the domains that they make large enough, the one
+        that lacks least comes first. Ties keep their order. Over `most` are returned only if they are needed.
         """
         room = {node: int(self._room[self._row[node]]) for node in nodes}
-        ordered = sorted(room, key=lambda node: -room[node])
+        added: Counter[str | None] = Counter()
+        for node, pods in room.items():
+            added[self._domains[self._row[node]]] += pods
+        lacking = {domain: self._needed_of_shape - self._room_by_domain[domain] for domain in added}
+        rank = {
+            domain: (domain is None or added[domain] < pods, pods, index)
+            for index, (domain, pods) in enumerate(lacking.items())
+        }
+        ordered = sorted(
+            room, key=lambda node: (not room[node], rank[self._domains[self._row[node]]], -room[node])
+        )
         sums = enumerate(accumulate(room[node] for node in ordered), 1)
         enough = next((count for count, total in sums if total >= self.missing), 0)
         return ordered[: max(most, enough)], enough
