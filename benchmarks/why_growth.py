@@ -16,7 +16,8 @@ from benchmarks.kueue_sweep import TEAM, plain_job
 from benchmarks.startup import GANGER, usage_of
 from ganger.testing.manifests import Manifest, group, node, pod
 
-RUNS: Final = 3
+RUNS: Final = 11
+"""A small job takes less time than the start of the process, so fewer runs give mostly noise."""
 _UNBOUND_CLAIM: Final = str(Path(__file__).with_name("unbound_claim.jsonl.zst"))
 
 

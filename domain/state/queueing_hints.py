@@ -308,7 +308,7 @@ def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int
     It is negative if the node was overcommitted. Pods that are nominated to the node count as using it.
     """
     used = state.nodes.used(facts.name)
-    shapes = [pod.spec.shape for key in state.nominated if (pod := state.pods[key]).nominated == facts.name]
+    shapes = [state.pods[key].spec.shape for key in state.nominated_to.get(facts.name, ())]
     for shape in shapes:
         for resource, amount in ((PODS, 1), *shape.requests):
             used[resource] = used.get(resource, 0) + int(amount)

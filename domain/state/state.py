@@ -102,8 +102,10 @@ class State:
         """PodGroups that are being deleted."""
         self.bound_priorities: dict[int, int] = {}
         """How many Pods on nodes have each priority."""
-        self.nominated: dict[str, None] = {}
-        """Pending Pods that are nominated to a node."""
+        self.nominated: dict[str, str] = {}
+        """The node of each pending Pod that is nominated to one."""
+        self.nominated_to: dict[str, tuple[str, ...]] = {}
+        """The keys of these Pods by node, in the same order."""
         self.evicted: dict[str, None] = {}
         """Pods on nodes that the scheduler has evicted and that have not ended."""
         self.group_priorities: dict[int, int] = {}
@@ -354,7 +356,7 @@ class State:
             if pod.disruption is not None:
                 self.evicted[pod.key] = None
         elif pod.nominated is not None and stage is PodStage.PENDING:
-            self.nominated[pod.key] = None
+            self.nominate(pod, pod.nominated)
         if pod.group is not None:
             members = self.members.get(pod.group)
             if members is None:
@@ -379,7 +381,7 @@ class State:
             pod.node, pod.nominated = node, None
             self.add_pod(pod)
             return
-        self.nominated.pop(pod.key, None)
+        self._forget_nomination(pod.key)
         pod.node, pod.nominated = node, None
         self._add_usage_on_node(node, pod, 1)
         if pod.disruption is not None:
@@ -393,10 +395,17 @@ class State:
 
     def nominate(self, pod: Pod, node: str | None) -> None:
         """Set or clear a Pod's nominated node, and update the index of nominated Pods."""
-        self.nominated.pop(pod.key, None)
+        self._forget_nomination(pod.key)
         pod.nominated = node
         if node is not None and self.stage_of(pod) is PodStage.PENDING:
-            self.nominated[pod.key] = None
+            self.nominated[pod.key] = node
+            self.nominated_to[node] = (*self.nominated_to.get(node, ()), pod.key)
+
+    def _forget_nomination(self, key: str) -> None:
+        if (node := self.nominated.pop(key, None)) is None:
+            return
+        if others := tuple(each for each in self.nominated_to.pop(node) if each != key):
+            self.nominated_to[node] = others
 
     def load_pods(self, pods: Sequence[Pod], table: PodColumns) -> None:
         """Add all Pods of a snapshot, which were read from `table`, to a State that has its groups and nodes.
@@ -487,7 +496,7 @@ class State:
             else:
                 del self.bound_priorities[spec.priority]
             self.evicted.pop(pod.key, None)
-        self.nominated.pop(pod.key, None)
+        self._forget_nomination(pod.key)
         if pod.group is not None:
             members = self.members[pod.group]
             if stage is PodStage.PENDING:
@@ -720,6 +729,7 @@ class State:
         other.group_priorities = self.group_priorities.copy()
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
+        other.nominated_to = self.nominated_to.copy()
         other._remembered, other._time_limits = {}, None
         return other
 

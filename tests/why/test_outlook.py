@@ -250,8 +250,8 @@ def test_quota_and_nodes_remedy_is_sized_for_the_job_not_its_rivals():
 
 def test_with_host_ports_each_fitting_job_counts_as_rival_for_new_node():
     waiting = [job(name, 1, 2) for name in ("train", "rival")]
-    for _, pod in waiting:
-        pod["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    for _, member in waiting:
+        member["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
     answered = ask_why(*job("large", 64, nodeName="n"), *(each for pair in waiting for each in pair))
     assert {each.rivals for each in answered.would_help if each.kind == "addNodes"} == {("Job/team/rival",)}
 

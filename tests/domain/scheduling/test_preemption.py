@@ -101,6 +101,10 @@ def message(cluster: MemoryCluster, kind: str, name: str) -> str:
 
 
 def nominations(cluster: MemoryCluster) -> dict[str, str]:
+    by_node = [(key, node) for node, keys in cluster.state.nominated_to.items() for key in keys]
+    assert sorted(by_node) == sorted(
+        (key, cluster.state.pods[key].nominated) for key in cluster.state.nominated
+    )
     return {key[8:]: str(cluster.state.pods[key].nominated) for key in sorted(cluster.state.nominated)}
 
 

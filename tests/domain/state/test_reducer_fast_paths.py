@@ -55,6 +55,7 @@ def observable(state: State, now: int) -> tuple[object, ...]:
             state.bound_priorities,
             state.group_priorities,
             state.nominated,
+            {node: sorted(keys) for node, keys in state.nominated_to.items()},
             state.evicted,
             state.deleting_groups,
         ),
