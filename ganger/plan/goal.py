@@ -115,8 +115,8 @@ def _still_waited_at_record_end(load: Load, job: LoadJob, wait_us: int) -> bool:
 # 1. A job never starts in the run, but it did start.
 # 2. The run meets the goal, but the record missed it. The model would then approve of what is known to fail.
 # 3. One wait is more than twice the other, and they differ by more than half the goal's limit. Against real
-#    control planes, means were off by up to 28% and a p95 by a factor of 1.7 (performance.md). So a
-#    factor of 2 is more than the usual error, and a difference that is small beside the limit decides little.
+#    control planes, means are off by far less than a factor of 2, but a p95 can be off by more
+#    (performance.md). A difference that is small beside the limit decides little.
 #
 # In cases 2 and 3, a difference of a few seconds is not far: a run does not resolve it.
 
