@@ -102,8 +102,8 @@ class State:
         """PodGroups that are being deleted."""
         self.bound_priorities: dict[int, int] = {}
         """How many Pods on nodes have each priority."""
-        self.nominated: dict[str, str] = {}
-        """The node of each pending Pod that is nominated to one."""
+        self.nominated: dict[str, None] = {}
+        """Pending Pods that are nominated to a node."""
         self.nominated_to: dict[str, tuple[str, ...]] = {}
         """The keys of these Pods by node, in the same order."""
         self.evicted: dict[str, None] = {}
@@ -381,7 +381,7 @@ class State:
             pod.node, pod.nominated = node, None
             self.add_pod(pod)
             return
-        self._forget_nomination(pod.key)
+        self._forget_nomination(pod)
         pod.node, pod.nominated = node, None
         self._add_usage_on_node(node, pod, 1)
         if pod.disruption is not None:
@@ -395,16 +395,18 @@ class State:
 
     def nominate(self, pod: Pod, node: str | None) -> None:
         """Set or clear a Pod's nominated node, and update the index of nominated Pods."""
-        self._forget_nomination(pod.key)
+        self._forget_nomination(pod)
         pod.nominated = node
         if node is not None and self.stage_of(pod) is PodStage.PENDING:
-            self.nominated[pod.key] = node
+            self.nominated[pod.key] = None
             self.nominated_to[node] = (*self.nominated_to.get(node, ()), pod.key)
 
-    def _forget_nomination(self, key: str) -> None:
-        if (node := self.nominated.pop(key, None)) is None:
+    def _forget_nomination(self, pod: Pod) -> None:
+        if pod.key not in self.nominated:
             return
-        if others := tuple(each for each in self.nominated_to.pop(node) if each != key):
+        del self.nominated[pod.key]
+        node = str(pod.nominated)
+        if others := tuple(each for each in self.nominated_to.pop(node) if each != pod.key):
             self.nominated_to[node] = others
 
     def load_pods(self, pods: Sequence[Pod], table: PodColumns) -> None:
@@ -496,7 +498,7 @@ class State:
             else:
                 del self.bound_priorities[spec.priority]
             self.evicted.pop(pod.key, None)
-        self._forget_nomination(pod.key)
+        self._forget_nomination(pod)
         if pod.group is not None:
             members = self.members[pod.group]
             if stage is PodStage.PENDING:
