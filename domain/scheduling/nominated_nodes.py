@@ -77,7 +77,6 @@ def nomination_changes(
             yield PodNominated(pod=pod.key, uid=pod.uid, group=pod.group, node=node)
     if entity.is_pod:
         for node in nominations.values():
-            for key in sorted(state.nominated):
-                other = state.pods[key]
-                if other.nominated == node and other.spec.priority < entity.priority:
-                    yield PodNominated(pod=key, uid=other.uid, group=other.group, node=None)
+            for other in sorted(state.pods_nominated_to(node), key=lambda each: each.key):
+                if other.spec.priority < entity.priority:
+                    yield PodNominated(pod=other.key, uid=other.uid, group=other.group, node=None)

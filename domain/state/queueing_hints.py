@@ -149,9 +149,8 @@ def wake_on_pod_deletion(state: State, spec: SchedulingSpec, position: int) -> N
 
 def wake_nominated_to(state: State, node: str, position: int) -> None:
     """Wake the entities that are nominated to `node`: their preemption may be over, or have failed."""
-    for key in state.nominated:
-        pod = state.pods[key]
-        if pod.nominated == node and (entity := state.entity_of(pod)) is not None:
+    for pod in state.pods_nominated_to(node):
+        if (entity := state.entity_of(pod)) is not None:
             state.queue.wake_entity(entity.name, position)
 
 
@@ -308,7 +307,7 @@ def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int
     It is negative if the node was overcommitted. Pods that are nominated to the node count as using it.
     """
     used = state.nodes.used(facts.name)
-    shapes = [state.pods[key].spec.shape for key in state.nominated_to.get(facts.name, ())]
+    shapes = [pod.spec.shape for pod in state.pods_nominated_to(facts.name)]
     for shape in shapes:
         for resource, amount in ((PODS, 1), *shape.requests):
             used[resource] = used.get(resource, 0) + int(amount)

@@ -66,11 +66,11 @@ def retry_nominated_to(state: State, node: str | None, position: int, *, by: Pod
 
     If that Pod may itself be only nominated, pass it as `by`, so that its own entity is not retried.
     """
-    if node is None or node not in state.nominated_to:
+    if node not in state.nominated_to:
         return
     taker = None if by is None else state.entity_name(by)
-    for key in state.nominated_to[node]:
-        entity = state.entity_of(state.pods[key])
+    for pod in state.pods_nominated_to(node):
+        entity = state.entity_of(pod)
         if entity is not None and entity.name != taker:
             entity.changed = position
             state.queue.put(entity)

@@ -401,6 +401,9 @@ class State:
             self.nominated[pod.key] = None
             self.nominated_to[node] = (*self.nominated_to.get(node, ()), pod.key)
 
+    def pods_nominated_to(self, node: str | None) -> list[Pod]:
+        return [] if node is None else [self.pods[key] for key in self.nominated_to.get(node, ())]
+
     def _forget_nomination(self, pod: Pod) -> None:
         if pod.key not in self.nominated:
             return

@@ -87,8 +87,7 @@ def record_refilled_node(state: State, pod: Pod, node: str) -> None:
     preemptions = state.gpu.setbacks.preemptions
     if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
         return
-    nominees = (state.pods[key] for key in state.nominated)
-    for name in {state.entity_name(each) for each in nominees if each.nominated == node} & preemptions.keys():
+    for name in {state.entity_name(each) for each in state.pods_nominated_to(node)} & preemptions.keys():
         others = (each for each in preemptions[name].refilled if each != node)
         preemptions[name] = replace(preemptions[name], refilled=(*others, node))
 

@@ -71,8 +71,8 @@ def apply_pod_stuck(state: State, stuck: PodStuck, position: int, at: int) -> No
     setbacks.stuck[pod.key] = at
     state.gpu.mark_node_changed(str(pod.node))
     state.queue.record_and_wake(ChangeKind.FREED, position)
-    for waiting in map(state.pods.__getitem__, sorted(state.nominated)):
-        if waiting.nominated == pod.node and (entity := state.entity_of(waiting)) is not None:
+    for waiting in sorted(state.pods_nominated_to(pod.node), key=lambda each: each.key):
+        if (entity := state.entity_of(waiting)) is not None:
             entity.changed, entity.due_us = position, at
             state.queue.put(entity)
             setbacks.preemptions.pop(entity.name, None)
