@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Iterator, Mapping
 from enum import Enum
+from functools import cache
 from itertools import zip_longest
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
@@ -132,33 +133,37 @@ def deep_copy_as_plain_data(state: State) -> object:
     """A deep copy of all that can change in `state`, its indexes too, as plain data."""
     seen: set[int] = set()
 
-    def copy_value(value: Any) -> object:
-        if isinstance(value, tuple):
-            parts = tuple(map(copy_value, value))
-            return dict(zip(names, parts, strict=True)) if (names := _field_names(value)) else parts
-        if isinstance(value, set):
+    def copy_mutable(value: Any) -> object:
+        if isinstance(value, dict):
+            fields = value
+        elif isinstance(value, msgspec.Struct):
+            fields = msgspec.structs.asdict(value)
+        elif isinstance(value, (tuple, list, deque)):
+            parts = [each if _is_shareable(each.__class__) else copy_mutable(each) for each in value]
+            return dict(zip(value._fields, parts, strict=True)) if hasattr(value, "_fields") else parts
+        elif isinstance(value, set):
             return frozenset(value)
-        if isinstance(value, np.ndarray):
+        elif isinstance(value, np.ndarray):
             return value.tolist()
-        if isinstance(value, list | deque):
-            return list(map(copy_value, value))
-        if (fields := _mutable_fields(value)) is None:
-            return value
+        else:
+            names = (*getattr(value, "__slots__", ()), *getattr(value, "__dict__", ()))
+            if not (fields := {name: getattr(value, name, MISSING) for name in names}):
+                return value
         if id(value) in seen:  # an index refers to records, which are in the copy already
             return type(value).__name__
         seen.add(id(value))
-        return {key: copy_value(part) for key, part in fields.items()}
+        return {
+            key: each if _is_shareable(each.__class__) else copy_mutable(each) for key, each in fields.items()
+        }
 
-    return copy_value(state)
+    return copy_mutable(state)
 
 
-def _mutable_fields(value: Any) -> Mapping[Any, Any] | None:
-    """Return the fields of a mutable value; None if it is immutable, or a NodeColumns, which forks share."""
-    if isinstance(value, dict):
-        return value
-    if isinstance(value, msgspec.Struct):
-        return None if value.__struct_config__.frozen else msgspec.structs.asdict(value)
-    if isinstance(value, NodeColumns | Enum | type) or not type(value).__module__.startswith("ganger."):
-        return None
-    names = (*getattr(value, "__slots__", ()), *getattr(value, "__dict__", ()))
-    return {name: getattr(value, name, MISSING) for name in names} or None
+@cache
+def _is_shareable(kind: type) -> bool:
+    """Return True if values of this type are immutable, or are NodeColumns, which forks share."""
+    if issubclass(kind, dict | tuple | list | deque | set | np.ndarray):
+        return False
+    if issubclass(kind, msgspec.Struct):
+        return kind.__struct_config__.frozen
+    return issubclass(kind, NodeColumns | Enum | type) or not kind.__module__.startswith("ganger.")

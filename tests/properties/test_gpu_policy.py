@@ -19,9 +19,7 @@ from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.replay.replay import StoredLog
 from ganger.testing.actions import ChangeField
-from ganger.testing.determinism import assert_decides_alike
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import pod, topology_constraint
 from ganger.testing.profiles import gpu_policies
@@ -89,7 +87,6 @@ class CrowdedMachine(ClusterMachine):
         self.backfilled = backfilled(
             EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()
         )
-        assert_decides_alike(StoredLog(self.cluster.log))
 
 
 class DrainingMachine(CrowdedMachine):

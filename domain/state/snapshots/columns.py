@@ -58,6 +58,10 @@ class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
 
     @classmethod
     def of(cls, column: Iterable[T]) -> "DictionaryColumn[T]":
+        if isinstance(column, list) and (
+            not column or (column[0] is column[-1] and column.count(column[0]) == len(column))
+        ):
+            return cls(column[:1], bytes(_INDEX.itemsize * len(column)))  # most columns have one value
         numbers: defaultdict[T, int] = defaultdict(count().__next__)
         which = np.fromiter(map(numbers.__getitem__, column), dtype=_INDEX)
         return cls(list(numbers), which.tobytes())
@@ -76,9 +80,10 @@ class DictionaryColumn(msgspec.Struct, Generic[T], array_like=True, gc=False):
         Raises ValueError if an index is out of range.
         """
         interned = self.values if shared is None else [shared.get(value, value) for value in self.values]
+        rows = len(self.packed) // _INDEX.itemsize
+        if len(interned) <= 1 and self.packed == bytes(_INDEX.itemsize * rows):  # one value, or no record
+            return interned * rows
         which = self.value_indexes
-        if len(interned) <= 1 and not self.packed.strip(b"\0"):  # one value, or no record at all
-            return interned * len(which)
         if not 0 <= which.min() <= which.max() < len(interned):
             raise ValueError("a column refers to values that it does not have")
         values = np.fromiter(interned, dtype=object, count=len(interned))
