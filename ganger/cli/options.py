@@ -102,8 +102,12 @@ class WholeNumber(click.IntRange):
 
     name = "whole number"
 
-    def __init__(self, least: int, most: int = 2**63 - 1) -> None:
+    def __init__(self, least: int, most: int | None = None) -> None:
         super().__init__(least, most)
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        """Check the 64 bits apart from the range, so that the help does not print them."""
+        return click.IntRange(self.min, 2**63 - 1).convert(super().convert(value, param, ctx), param, ctx)
 
 
 namespace_option: Decorator = click.option(
