@@ -132,16 +132,35 @@ def test_remedy_that_ends_in_a_wait_opens_the_emptiest_node_that_helps(busy, bes
     assert (remedy.then_waits, remedy.subjects) == (True, (f"Node/{best}",))
 
 
-def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only_node():
+def service_and_barred_job():
     term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "train"}}}
     service, (train, member) = server(1), job("train", 4, 2)
     service["spec"]["affinity"] = {
         "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}
     }
     member["metadata"]["labels"] = {"app": "train"}
-    answered = answer([node("n"), service, *job("large", 7, nodeName="n"), train, member], TRAIN, forks=300)
-    assert answered.outlook == "stuck"
+    return service, train, member
+
+
+def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only_node():
+    objects = [node("n"), *service_and_barred_job(), *job("large", 7, nodeName="n")]
+    answered = answer(objects, TRAIN, forks=300)
+    assert answered.outlook == answer(objects, TRAIN).outlook == "stuck"
     assert default_advice(answered)[0] == "add a node like n (tested)"
+
+
+def test_free_node_that_bars_the_job_is_no_spare_room_against_a_rival():
+    others = *job("large", 8, nodeName="m"), *job("rival", 8, 1)
+    wait = answer([node("n"), node("m"), *service_and_barred_job(), *others], TRAIN, forks=300).would_help[0]
+    assert (wait.subjects, wait.rivals) == (("Job/team/large",), ("Job/team/rival",))
+
+
+def test_cause_names_the_barring_pod_on_a_node_that_the_job_could_use():
+    service, *barred = service_and_barred_job()
+    elsewhere = thing("Pod", "elsewhere", spec=service["spec"] | {"nodeName": "a"}, status=service["status"])
+    text = json.encode(answer([node("a", cpu="2"), node("n"), elsewhere, service, *barred], TRAIN).findings)
+    assert b"server-0 on n must not run" in text
+    assert b"on a must not run" not in text
 
 
 @pytest.mark.parametrize(("rivals", "has_time"), [((), True), (job("older", 8, 1), False)])

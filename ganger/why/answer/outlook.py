@@ -31,6 +31,7 @@ from ganger.why.checks.awaited.ending_jobs import (
     WaitOutcome,
     cause_that_outlasts_other_jobs,
     fits_when_jobs_end,
+    may_lack_nodes_after_admission,
     pod_will_end,
     running_job_of,
     waits_only_for_other_jobs,
@@ -81,6 +82,9 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
         return _mark_waiting_futile(replace(main, summary=summary), findings)
     can_wait = {WaitOutcome.HELPS: True, WaitOutcome.IN_VAIN: False}.get(waiting)
     if waiting is WaitOutcome.NOT_TESTED and (can_wait := case.cached(fits_when_jobs_end)) is not False:
+        if can_wait is None and may_lack_nodes_after_admission(case):
+            summary = (*main.summary, "; after that, the nodes of its flavor may never have room for it")
+            return [replace(main, summary=summary, is_used_by_others=None), *findings[1:]]
         can_wait = (
             all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
         ) or None

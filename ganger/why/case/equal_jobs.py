@@ -24,6 +24,7 @@ from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import require_attempt_payload
+from ganger.why.case.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -152,7 +153,12 @@ def _templates_equality_key(case: Case) -> Hashable:
 
     reserved = top.reader.roles_for_quota(top.manifest, top.facts)
     roles = [list(map(without_job_name, each)) for each in (reserved, case.job.missing)]
-    return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
+    barring = frozenset(case.cached_for_all_jobs(_index_anti_affinity).terms_barring_job(case.job))
+    return case.ref.namespace, barring, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
+
+
+def _index_anti_affinity(case: Case) -> AntiAffinityIndex:
+    return AntiAffinityIndex(case.state, bound_pods_with_anti_affinity(case.state))
 
 
 def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:

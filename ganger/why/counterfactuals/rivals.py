@@ -26,6 +26,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
+from ganger.why.case.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
 
 Amounts: TypeAlias = tuple[int, ...]
 """One amount for each resource that the job's Pods request, always in the same order."""
@@ -63,7 +64,7 @@ def _rival_demand(state: State, entity: Entity) -> Demand | None:
 
 
 def needs_only_resources(state: State, pod: Pod) -> bool:
-    """Return True if other Pods can exclude `pod` from a node only by their requests."""
+    """Return True if `pod` has no rule, port or device by which other Pods can exclude it from a node."""
     spec, terms = pod.spec, pod.spec.peer.terms
     has_rules = terms is not None and bool(terms.affinity or terms.anti_affinity)
     has_devices = spec.entries or state.requests_served_by_devices(spec)
@@ -96,7 +97,14 @@ class Rivalry:
             return False  # a filter of another package can read more of a Pod than a Demand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
             return False
-        return bool(self._pods) and all(needs_only_resources(self._state, pod) for pod in self._pods)
+        is_barred_alike = len(self._barred_nodes_by_pod) == 1
+        return is_barred_alike and all(needs_only_resources(self._state, pod) for pod in self._pods)
+
+    @cached_property
+    def _barred_nodes_by_pod(self) -> list[Mask]:
+        """The nodes that the anti-affinity of bound Pods bars; one mask for Pods that it treats alike."""
+        index = AntiAffinityIndex(self._state, bound_pods_with_anti_affinity(self._state))
+        return list(map(index.barred_nodes, dict.fromkeys(map(index.terms_barring_pod, self._pods))))
 
     def rivals_taking_room(self, rivals: Mapping[Demand, int]) -> list[Demand]:
         """Return the rivals that can take the job's room; none if the job fits in any order.
@@ -167,9 +175,9 @@ class Rivalry:
         """The indexes of the nodes with room for one of the job's Pods, by topology domain and shape."""
         usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
         for shape in self._shapes if len(usage) else ():
-            has_room = (
-                usage.count_fitting_pods(shape, slice(None), 1) * node_eligibility(usage, shape).allowed
-            )
+            barred = reduce(np.logical_and, self._barred_nodes_by_pod)
+            allowed = node_eligibility(usage, shape).allowed & ~barred
+            has_room = usage.count_fitting_pods(shape, slice(None), 1) * allowed
             for row in np.flatnonzero(has_room).tolist():
                 if (domain := self._domain_of(usage.columns.facts[row])) is not None:
                     rows.setdefault(domain, {}).setdefault(shape, []).append(row)

@@ -10,7 +10,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.log.events import GroupAttempted, PodDeleted
+from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -94,20 +94,11 @@ class JobSearch:
 
     def never_gets_nodes(self) -> bool:
         """Return True if the job stays unschedulable even after every job that can end has ended."""
-        attempt = self._attempt_after_jobs_end
-        return attempt is not None and attempt.outcome == "unschedulable" and not attempt.victims
-
-    def never_places_a_pod(self) -> bool:
-        """Return True if not one Pod of the job has a node, or gets one after the other jobs have ended."""
-        groups = self._attempt_after_jobs_end.groups if self._attempt_after_jobs_end else ()
-        return self.never_gets_nodes() and not (self._case.job.bound or any(each.placed for each in groups))
-
-    @cached_property
-    def _attempt_after_jobs_end(self) -> GroupAttempted | None:
         trial, entity = self._trial_after_jobs_end, self.plan.entity
         if entity is None or entity.gate is not None:
-            return None
-        return trial.decide(trial.state.queue.entities[entity.name]).attempt
+            return False
+        attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
+        return attempt.outcome == "unschedulable" and not attempt.victims
 
     @cached_property
     def _trial_after_jobs_end(self) -> Trial:

@@ -23,6 +23,7 @@ from ganger.why.checks.awaited.ending_jobs import (
     can_bind_pods_one_by_one,
     can_run_pods_sequentially,
     fits_flavor_nodes_when_jobs_end,
+    fits_when_jobs_end,
     job_will_end,
     running_job_of,
 )
@@ -62,9 +63,8 @@ def search_wait_remedy(
     if (search := JobSearch(case, budget)).never_gets_nodes():
         is_only_cause = all(each.lacks_what_others_use for each in findings if each.needs_change)
         if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
-            if search.never_places_a_pod():  # a count of resources misses the anti-affinity of other Pods
-                return WaitOutcome.IN_VAIN, None
             return WaitOutcome.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
+        goes_on = goes_on and case.cached(fits_when_jobs_end) is not False
         return WaitOutcome.UNKNOWN if goes_on else WaitOutcome.IN_VAIN, None
     # A count decides if jobs that do not run yet have the nodes or the quota.
     is_promised = (

@@ -17,6 +17,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
+from ganger.why.case.anti_affinity import AntiAffinityIndex, BarringTerms, bound_pods_with_anti_affinity
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
@@ -163,8 +164,8 @@ def cause_that_outlasts_other_jobs(findings: Sequence[Finding]) -> Finding | Non
 def fits_when_jobs_end(case: Case) -> bool | None:
     """Return whether the job would get nodes and Kueue quota once all jobs that can end have ended.
 
-    It only counts resources. False is certain. None means that too little is known, or that other rules may
-    exclude the job.
+    It counts resources, on the nodes that the anti-affinity of the remaining Pods allows. False is certain.
+    None means that too little is known, or that other rules may exclude the job.
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
@@ -185,11 +186,10 @@ def fits_when_jobs_end(case: Case) -> bool | None:
         lacking = min((needed_pod_count(case.job) or 0) - len(case.job.bound), len(waiting))
         counts = Counter(pod.spec.shape for pod in waiting)
         demand = demand._replace(counts=tuple(counts.items()), needed=max(lacking, 1))
-    if not _demand_fits_when_jobs_end(case, demand):
-        goes_on = can_bind_pods_one_by_one(case) and _demand_fits_when_jobs_end(
-            case, demand._replace(needed=1, topology_key=None)
-        )
-        return None if goes_on or _may_preempt(case, demand.priority, pods[0]) else False
+    if not (fits := _demand_fits_when_jobs_end(case, demand)):
+        if can_bind_pods_one_by_one(case):
+            fits = _demand_fits_when_jobs_end(case, demand._replace(needed=1, topology_key=None))
+        return None if fits is not False or _may_preempt(case, demand.priority, pods[0]) else False
     if (group := state.group_of(entity.name)) and group.topology_key and demand.topology_key is None:
         return None  # its running members have chosen a domain, which the count does not know
     is_plain = entity.is_pod or entity.kind == POD_GROUP
@@ -205,7 +205,7 @@ def can_bind_pods_one_by_one(case: Case) -> bool:
 
 def may_fit_later_or_preempt(case: Case, demand: Demand, pod: Pod) -> bool:
     """Return True if the Pods may fit once other jobs end, or may be able to preempt."""
-    return _demand_fits_when_jobs_end(case, demand) or _may_preempt(case, demand.priority, pod)
+    return _fits_beside_lasting_pods(case, demand, frozenset()) or _may_preempt(case, demand.priority, pod)
 
 
 def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
@@ -213,11 +213,27 @@ def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
     return lowest < priority and pod.spec.preemption_policy != "Never"
 
 
-def _demand_fits_when_jobs_end(case: Case, demand: Demand) -> bool:
-    return case.cached_for_all_jobs(
-        lambda _: case.cached_for_all_jobs(_room_when_jobs_end).may_fit_demand(demand),
-        (_demand_fits_when_jobs_end, demand),
-    )
+def _demand_fits_when_jobs_end(case: Case, demand: Demand) -> bool | None:
+    """Return whether the job's `demand` fits; None if it needs nodes that bar only some of its Pods."""
+    by_pod = case.cached_for_all_jobs(_lasting_anti_affinity).terms_barring_job(case.job) or {frozenset()}
+    if _fits_beside_lasting_pods(case, demand, frozenset.union(*by_pod)):
+        return True
+    return None if _fits_beside_lasting_pods(case, demand, frozenset.intersection(*by_pod)) else False
+
+
+def _fits_beside_lasting_pods(case: Case, demand: Demand, terms: BarringTerms) -> bool:
+    def fits(_: Case) -> bool:
+        room = case.cached_for_all_jobs(_room_when_jobs_end)
+        if terms:
+            room = room.without_nodes(case.cached_for_all_jobs(_lasting_anti_affinity).barred_nodes(terms))
+        return room.may_fit_demand(demand)
+
+    return case.cached_for_all_jobs(fits, (_fits_beside_lasting_pods, demand, terms))
+
+
+def _lasting_anti_affinity(case: Case) -> AntiAffinityIndex:
+    pods = bound_pods_with_anti_affinity(case.state)
+    return AntiAffinityIndex(case.state, (pod for pod in pods if not pod_will_end(case, pod)))
 
 
 def bound_pods_that_will_end(case: Case) -> list[Pod]:
@@ -295,6 +311,14 @@ def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorG
 def fits_flavor_nodes_when_jobs_end(queued: "QueuedWorkload") -> bool | None:
     """Return True if the Pods fit their flavors' nodes once jobs end; else None, as nodes may be added."""
     return all(_demand_fits_when_jobs_end(queued.case, need) for need in _pod_set_demands(queued)) or None
+
+
+def may_lack_nodes_after_admission(case: Case) -> bool:
+    """Return True if the job waits in Kueue, and the known nodes of its flavor may never have room for it."""
+    queued = queued_workload(case)
+    if queued is None or queued.has_reservation or not case.state.node_records or case.state.devices.classes:
+        return False
+    return not fits_flavor_nodes_when_jobs_end(queued)
 
 
 def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:

@@ -5,6 +5,7 @@ Only requests, taints and node selectors count. Other rules can only make the ro
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
 
 import numpy as np
 
@@ -13,7 +14,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
-from ganger.domain.nodes.node_columns import AmountArray
+from ganger.domain.nodes.node_columns import AmountArray, Mask
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.asks import count_missing_pods, demand_of
@@ -60,6 +61,13 @@ class FreeRoom:
 
     def exclude_nodes(self, nodes: Iterable[str]) -> None:
         self._free_per_node(PODS)[[self._rows[node] for node in nodes]] = 0
+
+    def without_nodes(self, excluded: Mask) -> "FreeRoom":
+        """Return a copy in which no Pod fits on the `excluded` nodes."""
+        room = copy(self)
+        room._free = {resource: free.copy() for resource, free in self._free.items()}
+        room._free_per_node(PODS)[excluded] = 0
+        return room
 
     def count_fitting_pods(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """Return an upper bound on the Pods that fit. `only` limits the test to one resource.

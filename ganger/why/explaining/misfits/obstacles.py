@@ -6,10 +6,14 @@ Each filter plugin has its own sentences.
 from collections.abc import Iterator
 
 from ganger.domain.findings.phrase import Phrase, phrase
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import ShapeFinding
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.volumes import volume_obstacles
@@ -30,16 +34,21 @@ def explain_filter_refusal(state: State, finding: ShapeFinding, name: str) -> tu
     if plugin is None or pod is None:
         return ()
     ((_, shape),) = pods_with_shapes(state, [pod])
-    return tuple(map(phrase, plugin.explain(shape, _nodes_and_affinity_pods(state))))
+    return tuple(map(phrase, plugin.explain(shape, _nodes_and_affinity_pods(state, shape))))
 
 
-def _nodes_and_affinity_pods(state: State) -> ClusterFacts:
+def _nodes_and_affinity_pods(state: State, shape: PodShape) -> ClusterFacts:
     nodes = [state.nodes.facts(name) for name in sorted(state.node_records)]
-    return ClusterFacts(nodes, _bound_pods_with_affinity(state), state.nodes.pods_on_nodes.namespaces)
+    return ClusterFacts(nodes, _bound_pods_with_affinity(state, shape), state.nodes.pods_on_nodes.namespaces)
 
 
-def _bound_pods_with_affinity(state: State) -> Iterator[PodOnNode]:
-    for pod in state.pods.values():
-        peer = pod.spec.shape.peer
-        if pod.node is not None and not pod.terminal and peer is not None and peer.terms is not None:
-            yield PodOnNode(str(pod.key), pod.node, peer)
+def _bound_pods_with_affinity(state: State, shape: PodShape) -> Iterator[PodOnNode]:
+    """Yield first the Pods on nodes that `shape` could use, and of these first the Pods that never end."""
+
+    def rank(pod: Pod) -> tuple[bool, bool]:
+        is_usable = (node := str(pod.node)) in state.nodes and fits_if_empty(state.nodes.facts(node), shape)
+        return not is_usable, is_expected_to_end(pod)
+
+    bound = (pod for pod in state.pods.values() if pod.spec.peer.terms and pod.node and not pod.terminal)
+    for pod in sorted(bound, key=rank):
+        yield PodOnNode(str(pod.key), str(pod.node), pod.spec.peer)
