@@ -36,7 +36,7 @@ def option_rows(params):
     for option in params:
         if isinstance(option, click.Option) and (record := option.get_help_record(click.Context(ganger))):
             flag = next((each for each in option.opts if each.startswith("--")), option.opts[0])
-            text = re.sub(r"(\d+)<=x<=", r"from \1 to ", record[1]).replace(f" to {2**63 - 1}", "")
+            text = re.sub(r"(\d+)<=x<=", r"from \1 to ", record[1]).replace("x>=", "from ")
             rows[flag] = (f"`{record[0]}`", with_flags_as_code(text))
     return rows
 
