@@ -24,10 +24,10 @@ from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import require_attempt_payload
-from ganger.why.case.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
+from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
 
 _MAX_CACHED_CASES: Final = 500
 """The number of kinds of job whose first Case is cached. Each has its whole analysis."""

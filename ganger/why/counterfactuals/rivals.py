@@ -26,7 +26,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
-from ganger.why.case.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
+from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
 
 Amounts: TypeAlias = tuple[int, ...]
 """One amount for each resource that the job's Pods request, always in the same order."""

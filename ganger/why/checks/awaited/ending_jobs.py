@@ -17,7 +17,6 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
-from ganger.why.case.anti_affinity import AntiAffinityIndex, BarringTerms, bound_pods_with_anti_affinity
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
@@ -27,6 +26,11 @@ from ganger.why.checks.common.free_room import (
     is_non_indexed_batch_job,
 )
 from ganger.why.checks.common.pod_faults import needed_pod_count
+from ganger.why.counterfactuals.anti_affinity import (
+    AntiAffinityIndex,
+    BarringTerms,
+    bound_pods_with_anti_affinity,
+)
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
 from ganger.worker.object_views import record_of
 
