@@ -54,7 +54,9 @@ def test_listed_job_waits_only_if_it_fits_outside_the_racks_that_bar_it(busy, se
     job, random = busy.waiting[-1], Random(seed)
     guards = {name: "Always" if random.random() < share else "Never" for name in busy.nodes}
     barred = {busy.nodes[name][RACK] for name, policy in guards.items() if policy == "Always"}
-    outlook = listed_outlook([*busy.objects, *(guard(n, job, policy) for n, policy in guards.items())], job)
+    unread = random.choice([None, "Job"]) if busy.has_kueue else None  # then its Workload has the template
+    objects = [each for each in busy.objects if each["kind"] != unread]
+    outlook = listed_outlook([*objects, *(guard(n, job, policy) for n, policy in guards.items())], job)
     if not fits_outside(busy, job, barred):
         assert outlook is not Outlook.WAITING
     elif not busy.has_kueue:

@@ -147,6 +147,30 @@ def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only
     answered = answer(objects, TRAIN, forks=300)
     assert answered.outlook == answer(objects, TRAIN).outlook == "stuck"
     assert default_advice(answered)[0] == "add a node like n (tested)"
+    assert b"the podAntiAffinity of Pod server-0 bars it" in json.encode(answered.findings[0])
+
+
+@pytest.mark.parametrize("forks", [0, 300])
+@pytest.mark.parametrize(("priority", "outlook"), [(0, "stuck"), (-1, "waiting")])
+@pytest.mark.parametrize("obstacle", ["anti-affinity", "requests"])
+def test_lower_priorities_give_hope_only_if_the_service_in_the_way_has_one(
+    obstacle, priority, outlook, forks
+):
+    service, *waiting = service_and_barred_job()
+    service = service if obstacle == "anti-affinity" else server(5)
+    service["spec"]["priority"] = priority
+    waiting[1]["spec"]["containers"][0]["resources"]["requests"]["cpu"] = "6"
+    others = *job("large", 3, nodeName="n"), *job("filler", 1, nodeName="small", priority=-10)
+    objects = [node("n"), node("small", cpu="1"), service, *waiting, *others]
+    assert answer(objects, TRAIN, forks=forks).outlook == outlook
+
+
+@pytest.mark.parametrize(("minimum", "outlook"), [(2, "stuck"), (1, "waiting")])
+def test_gang_is_stuck_if_it_needs_a_member_that_a_service_bars(minimum, outlook):
+    members = [pod(app, namespace="team", group="g", labels={"app": app}) for app in ("other", "train")]
+    gang = group("g", minimum, namespace="team"), *(refused(each, "") for each in members)
+    objects = [node("n"), service_and_barred_job()[0], *job("large", 7, nodeName="n"), *gang]
+    assert answer(objects, "PodGroup/team/g").outlook == outlook
 
 
 def test_free_node_that_bars_the_job_is_no_spare_room_against_a_rival():

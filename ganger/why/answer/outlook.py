@@ -24,6 +24,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.refused_entities import Demand
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -33,6 +34,7 @@ from ganger.why.checks.awaited.ending_jobs import (
     fits_when_jobs_end,
     may_lack_nodes_after_admission,
     pod_will_end,
+    room_when_jobs_end,
     running_job_of,
     waits_only_for_other_jobs,
 )
@@ -97,12 +99,26 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
         lasting = next(later, main) if waiting is WaitOutcome.IN_VAIN else main
         then = () if lasting.stage is main.stage else ("; after that, ", *lasting.summary)
         summary = (*main.summary, *then, ", even after all jobs that can end have ended")
-        return _mark_waiting_futile(replace(main, summary=summary), findings)
+        clauses = (*_lasting_anti_affinity_clause(case, main), *main.clauses)
+        return _mark_waiting_futile(replace(main, summary=summary, clauses=clauses), findings)
     if not can_wait:
         return [main, *findings[1:]]
     if not is_single:
         return [replace(main, summary=("it waits its turn; ", *main.summary)), *findings[1:]]
     return [_with_queue_position(case, main), *findings[1:]]
+
+
+def _lasting_anti_affinity_clause(case: Case, main: Finding) -> Iterator[Phrase]:
+    """Yield a clause if a job that lacks resources now would then be barred by anti-affinity."""
+    if main.code != Code.SCHEDULING_RESOURCES or not (pods := case.job.pending):
+        return
+    room, counts = room_when_jobs_end(case), Counter(pod.spec.shape for pod in pods)
+    demand, index = Demand(tuple(counts.items()), len(pods), 0, ""), room.anti_affinity
+    if room.may_fit_demand(demand) and not room.fits_pods(demand, pods):
+        terms = frozenset.union(*map(index.terms_barring_pod, pods))
+        barring = sorted({pod.subject for term in terms for pod in index.pods_by_term[term]})
+        who = join_first_few((Ref.parse(each),) for each in barring)
+        yield "the podAntiAffinity of ", *who, " bars it from nodes that it needs"
 
 
 def _can_never_start(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:

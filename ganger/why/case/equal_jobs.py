@@ -27,7 +27,7 @@ from ganger.history.history import require_attempt_payload
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
-from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
+from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 
 _MAX_CACHED_CASES: Final = 500
 """The number of kinds of job whose first Case is cached. Each has its whole analysis."""
@@ -153,12 +153,9 @@ def _templates_equality_key(case: Case) -> Hashable:
 
     reserved = top.reader.roles_for_quota(top.manifest, top.facts)
     roles = [list(map(without_job_name, each)) for each in (reserved, case.job.missing)]
-    barring = frozenset(case.cached_for_all_jobs(_index_anti_affinity).terms_barring_job(case.job))
-    return case.ref.namespace, barring, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
-
-
-def _index_anti_affinity(case: Case) -> AntiAffinityIndex:
-    return AntiAffinityIndex(case.state, bound_pods_with_anti_affinity(case.state))
+    index = case.cached_for_all_jobs(lambda _: AntiAffinityIndex(case.state), AntiAffinityIndex)
+    barring = (index.terms_barring_template(case.ref.namespace, each.template) for each in case.job.missing)
+    return case.ref.namespace, *barring, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 
 
 def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:

@@ -1,7 +1,7 @@
 """The nodes from which the required anti-affinity of bound Pods bars a job."""
 
-from collections.abc import Iterable, Iterator
-from typing import TypeAlias
+from collections.abc import Container, Iterable, Mapping
+from typing import Any, TypeAlias
 
 import numpy as np
 
@@ -10,54 +10,47 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView
 
 BarringTerms: TypeAlias = frozenset[PodTerm]
 """The anti-affinity terms of bound Pods that select a waiting Pod."""
 
 
-def bound_pods_with_anti_affinity(state: State) -> Iterator[Pod]:
-    for pod in state.pods.values() if state.has_affinity_terms else ():
-        if (terms := pod.spec.peer.terms) and terms.anti_affinity and pod.node and not pod.terminal:
-            yield pod
-
-
 class AntiAffinityIndex:
-    """The required anti-affinity terms of the `bound` Pods, each with the nodes of its Pods."""
+    """The required anti-affinity terms of the bound Pods, except for the Pods whose keys are in `gone`."""
 
-    def __init__(self, state: State, bound: Iterable[Pod]) -> None:
+    def __init__(self, state: State, gone: Container[str] = ()) -> None:
         self._state = state
-        self._nodes: dict[PodTerm, list[str]] = {}
-        for pod in bound:
-            for term in pod.spec.peer.terms.anti_affinity if pod.spec.peer.terms else ():
-                self._nodes.setdefault(term, []).append(str(pod.node))
-        self._selected_labels = {each.key for term in self._nodes for each in term.selector or ()}
+        self.pods_by_term: dict[PodTerm, list[Pod]] = {}
+        for pod in state.pods.values() if state.has_affinity_terms else ():
+            if pod.spec.peer.terms and pod.node and not pod.terminal and pod.key not in gone:
+                for term in pod.spec.peer.terms.anti_affinity:
+                    self.pods_by_term.setdefault(term, []).append(pod)
+        self._selected_labels = {each.key for term in self.pods_by_term for each in term.selector or ()}
         self._terms_by_peer: dict[Peer, BarringTerms] = {}
 
     def terms_barring_pod(self, pod: Pod) -> BarringTerms:
         return self._terms_selecting(pod.namespace, pod.spec.peer.labels, pod.spec.scheduler)
 
-    def terms_barring_job(self, job: JobView) -> set[BarringTerms]:
-        """Return the terms that select each of the job's pending and missing Pods."""
-        if not self._nodes:
-            return set()
-        found = set(map(self.terms_barring_pod, job.pending))
-        for template in filter(None, (role.template for role in job.missing)):
-            labels = (template.get("metadata") or {}).get("labels") or {}
-            scheduler = (template.get("spec") or {}).get("schedulerName") or DEFAULT_SCHEDULER
-            texts = ((key, str(value)) for key, value in labels.items())
-            found.add(self._terms_selecting(job.ref.namespace, texts, str(scheduler)))
-        return found
+    def terms_barring_template(self, namespace: str, template: Mapping[str, Any] | None) -> BarringTerms:
+        """Return the terms that select the Pods of a template. Other checks report a malformed template."""
+        match template:
+            case {"metadata": {"labels": Mapping() as labels}, "spec": Mapping() as spec}:
+                pairs = [(key, str(value)) for key, value in labels.items()]
+            case {"spec": Mapping() as spec}:
+                pairs = []
+            case _:
+                return frozenset()
+        return self._terms_selecting(namespace, pairs, str(spec.get("schedulerName") or DEFAULT_SCHEDULER))
 
     def _terms_selecting(
         self, namespace: str, labels: Iterable[tuple[str, str]], scheduler: str
     ) -> BarringTerms:
-        if not self._nodes or not self._state.config.profile_of(scheduler).checks_pod_affinity:
+        if not self.pods_by_term or not self._state.config.profile_of(scheduler).checks_pod_affinity:
             return frozenset()
         selected = tuple(each for each in labels if each[0] in self._selected_labels)
         if (peer := Peer(namespace=namespace, labels=selected)) not in self._terms_by_peer:
             namespaces = self._state.nodes.pods_on_nodes.namespaces
-            terms = (term for term in self._nodes if term_selects_peer(term, peer, namespaces))
+            terms = (term for term in self.pods_by_term if term_selects_peer(term, peer, namespaces))
             self._terms_by_peer[peer] = frozenset(terms)
         return self._terms_by_peer[peer]
 
@@ -67,6 +60,6 @@ class AntiAffinityIndex:
         barred = np.zeros(len(columns.facts), dtype=np.bool_)
         for term in terms:
             _, domains = columns.labels(term.topology_key)
-            rows = [columns.row[node] for node in self._nodes[term] if node in columns.row]
+            rows = [columns.row[pod.node] for pod in self.pods_by_term[term] if pod.node in columns.row]
             barred |= np.isin(domains, domains[rows]) & (domains >= 0)
         return barred

@@ -26,7 +26,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex, bound_pods_with_anti_affinity
+from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 
 Amounts: TypeAlias = tuple[int, ...]
 """One amount for each resource that the job's Pods request, always in the same order."""
@@ -103,7 +103,7 @@ class Rivalry:
     @cached_property
     def _barred_nodes_by_pod(self) -> list[Mask]:
         """The nodes that the anti-affinity of bound Pods bars; one mask for Pods that it treats alike."""
-        index = AntiAffinityIndex(self._state, bound_pods_with_anti_affinity(self._state))
+        index = AntiAffinityIndex(self._state)
         return list(map(index.barred_nodes, dict.fromkeys(map(index.terms_barring_pod, self._pods))))
 
     def rivals_taking_room(self, rivals: Mapping[Demand, int]) -> list[Demand]:

@@ -64,7 +64,8 @@ def search_wait_remedy(
         is_only_cause = all(each.lacks_what_others_use for each in findings if each.needs_change)
         if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
             return WaitOutcome.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
-        goes_on = goes_on and case.cached(fits_when_jobs_end) is not False
+        has_several_pods = len(case.job.bound) + len(search.plan.pods) > 1
+        goes_on = goes_on and has_several_pods and case.cached(fits_when_jobs_end) is not False
         return WaitOutcome.UNKNOWN if goes_on else WaitOutcome.IN_VAIN, None
     # A count decides if jobs that do not run yet have the nodes or the quota.
     is_promised = (

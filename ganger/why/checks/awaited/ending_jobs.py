@@ -11,17 +11,19 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
+from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused_entities import Demand
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.future_room import FutureRoom
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
 from ganger.why.checks.common.free_room import (
-    FreeRoom,
     can_run_pods_in_turn,
     is_non_indexed_batch_job,
 )
@@ -29,7 +31,6 @@ from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.counterfactuals.anti_affinity import (
     AntiAffinityIndex,
     BarringTerms,
-    bound_pods_with_anti_affinity,
 )
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
 from ganger.worker.object_views import record_of
@@ -132,8 +133,11 @@ def can_run_pods_sequentially(case: Case) -> bool:
         return False
     if queued is not None and not queued.has_reservation:
         return bool(fits_when_jobs_end(case))
-    plain = (pod.spec.shape for pod in job.pending[:1] if needs_only_resources(case.state, pod))
-    return any(_demand_fits_when_jobs_end(case, single_pods_demand(shape, 1, 0, "")) for shape in plain)
+    return any(
+        room_when_jobs_end(case).fits_pods(single_pods_demand(pod.spec.shape, 1, 0, ""), [pod])
+        for pod in job.pending[:1]
+        if needs_only_resources(case.state, pod)
+    )
 
 
 def needs_more_bound_pods(case: Case) -> bool:
@@ -190,10 +194,11 @@ def fits_when_jobs_end(case: Case) -> bool | None:
         lacking = min((needed_pod_count(case.job) or 0) - len(case.job.bound), len(waiting))
         counts = Counter(pod.spec.shape for pod in waiting)
         demand = demand._replace(counts=tuple(counts.items()), needed=max(lacking, 1))
-    if not (fits := _demand_fits_when_jobs_end(case, demand)):
-        if can_bind_pods_one_by_one(case):
-            fits = _demand_fits_when_jobs_end(case, demand._replace(needed=1, topology_key=None))
-        return None if fits is not False or _may_preempt(case, demand.priority, pods[0]) else False
+        pods = waiting
+    if not room_when_jobs_end(case).fits_pods(demand, pods):
+        least = demand._replace(needed=1, topology_key=None) if can_bind_pods_one_by_one(case) else demand
+        room = _room_after_preemption(case, demand.priority, pods[0])
+        return False if room.fits_pods(least, pods) is False else None
     if (group := state.group_of(entity.name)) and group.topology_key and demand.topology_key is None:
         return None  # its running members have chosen a domain, which the count does not know
     is_plain = entity.is_pod or entity.kind == POD_GROUP
@@ -209,35 +214,23 @@ def can_bind_pods_one_by_one(case: Case) -> bool:
 
 def may_fit_later_or_preempt(case: Case, demand: Demand, pod: Pod) -> bool:
     """Return True if the Pods may fit once other jobs end, or may be able to preempt."""
-    return _fits_beside_lasting_pods(case, demand, frozenset()) or _may_preempt(case, demand.priority, pod)
+    return _room_after_preemption(case, demand.priority, pod).may_fit_demand(demand)
 
 
-def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
-    lowest = min((*case.state.bound_priorities, *case.state.group_priorities), default=priority)
-    return lowest < priority and pod.spec.preemption_policy != "Never"
+def _room_after_preemption(case: Case, priority: int, preemptor: Pod) -> FutureRoom:
+    """Return the room without the Pods that end, and without all that `preemptor` might preempt."""
+    state = case.state
+    lower = (each for each in (*state.bound_priorities, *state.group_priorities) if each < priority)
+    if (highest := max(lower, default=None)) is None or preemptor.spec.preemption_policy == "Never":
+        return room_when_jobs_end(case)
 
+    def may_leave(pod: Pod) -> bool:
+        return min(pod.spec.priority, priority_as_victim(state, pod)) < priority or pod_will_end(case, pod)
 
-def _demand_fits_when_jobs_end(case: Case, demand: Demand) -> bool | None:
-    """Return whether the job's `demand` fits; None if it needs nodes that bar only some of its Pods."""
-    by_pod = case.cached_for_all_jobs(_lasting_anti_affinity).terms_barring_job(case.job) or {frozenset()}
-    if _fits_beside_lasting_pods(case, demand, frozenset.union(*by_pod)):
-        return True
-    return None if _fits_beside_lasting_pods(case, demand, frozenset.intersection(*by_pod)) else False
-
-
-def _fits_beside_lasting_pods(case: Case, demand: Demand, terms: BarringTerms) -> bool:
-    def fits(_: Case) -> bool:
-        room = case.cached_for_all_jobs(_room_when_jobs_end)
-        if terms:
-            room = room.without_nodes(case.cached_for_all_jobs(_lasting_anti_affinity).barred_nodes(terms))
-        return room.may_fit_demand(demand)
-
-    return case.cached_for_all_jobs(fits, (_fits_beside_lasting_pods, demand, terms))
-
-
-def _lasting_anti_affinity(case: Case) -> AntiAffinityIndex:
-    pods = bound_pods_with_anti_affinity(case.state)
-    return AntiAffinityIndex(case.state, (pod for pod in pods if not pod_will_end(case, pod)))
+    bound = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
+    return case.cached_for_all_jobs(
+        lambda _: FutureRoom(state, list(filter(may_leave, bound))), (_room_after_preemption, highest)
+    )
 
 
 def bound_pods_that_will_end(case: Case) -> list[Pod]:
@@ -245,10 +238,10 @@ def bound_pods_that_will_end(case: Case) -> list[Pod]:
     return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_will_end(case, pod)]
 
 
-def _room_when_jobs_end(case: Case) -> FreeRoom:
-    room = FreeRoom(case.state)
-    room.subtract_pods(case.cached_for_all_jobs(bound_pods_that_will_end), -1)
-    return room
+def room_when_jobs_end(case: Case) -> FutureRoom:
+    return case.cached_for_all_jobs(
+        lambda _: FutureRoom(case.state, case.cached_for_all_jobs(bound_pods_that_will_end)), FutureRoom
+    )
 
 
 def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
@@ -314,7 +307,24 @@ def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorG
 
 def fits_flavor_nodes_when_jobs_end(queued: "QueuedWorkload") -> bool | None:
     """Return True if the Pods fit their flavors' nodes once jobs end; else None, as nodes may be added."""
-    return all(_demand_fits_when_jobs_end(queued.case, need) for need in _pod_set_demands(queued)) or None
+    room = room_when_jobs_end(queued.case)
+    barring = _terms_barring_pod_sets(queued, room.anti_affinity)
+    demands = zip(queued.workload.pod_sets, _pod_set_demands(queued), strict=True)
+    return (
+        all(room.may_fit_demand(need, barring.get(pods.name, frozenset())) for pods, need in demands) or None
+    )
+
+
+def _terms_barring_pod_sets(queued: "QueuedWorkload", index: AntiAffinityIndex) -> dict[str, BarringTerms]:
+    """Return the terms by pod set: for the job's templates if these are known, else for its Workload's."""
+    if not index.pods_by_term:
+        return {}
+    templates = {role.name.lower(): role.template for role in queued.case.job.missing if role.template}
+    if any(each.name not in templates for each in queued.workload.pod_sets):
+        for each in ManifestSection(queued.manifest or {}).at("spec").items_of("podSets"):
+            templates.setdefault(each.text("name") or "main", each.at("template").fields)
+    namespace = queued.workload.namespace
+    return {name: index.terms_barring_template(namespace, each) for name, each in templates.items()}
 
 
 def may_lack_nodes_after_admission(case: Case) -> bool:
