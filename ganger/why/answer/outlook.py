@@ -45,6 +45,7 @@ from ganger.why.checks.competing_jobs import (
     job_of_queried_object,
     scarcest_resource,
 )
+from ganger.why.checks.scheduling.rollout import rollout_can_make_room
 from ganger.why.counterfactuals.protected_pods import is_system_pod
 
 
@@ -90,6 +91,10 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
         can_wait = (
             all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
         ) or None
+    if can_wait is False and rollout_can_make_room(case):
+        summary = (*main.summary, " until its rollout removes an old Pod")
+        wait = Remedy(kind=WAIT_FOR_JOBS, phrase=("wait: the rollout goes on when its bound Pods are ready",))
+        return [replace(main, summary=summary, remedies=(wait, *main.remedies)), *findings[1:]]
     if is_single:
         main = main.with_clauses_after_first(
             _resource_users_clauses(case, main, only_lasting=can_wait is False)

@@ -124,6 +124,19 @@ def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     ]
 
 
+@pytest.mark.parametrize("forks", [0, 40])
+@pytest.mark.parametrize("subject", ["Deployment/team/train", "Pod/team/new-0"])
+def test_rollout_that_may_still_remove_an_old_pod_is_not_stuck(subject, forks):
+    objects = rollout(4)
+    for each in objects:
+        if each["kind"] == "Pod":
+            each["spec"]["restartPolicy"] = "Always"
+    told = answer(objects, subject, forks=forks)
+    assert told.outlook == "waiting"
+    assert told.findings[0].summary.endswith("until its rollout removes an old Pod")
+    assert answer(rollout(4, new_cpu=5), subject, forks=forks).outlook == "stuck"
+
+
 def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})

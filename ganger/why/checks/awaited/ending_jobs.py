@@ -23,15 +23,9 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.future_room import FutureRoom
 from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
-from ganger.why.checks.common.free_room import (
-    can_run_pods_in_turn,
-    is_non_indexed_batch_job,
-)
+from ganger.why.checks.common.free_room import can_run_pods_in_turn, is_non_indexed_batch_job
 from ganger.why.checks.common.pod_faults import needed_pod_count
-from ganger.why.counterfactuals.anti_affinity import (
-    AntiAffinityIndex,
-    BarringTerms,
-)
+from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex, BarringTerms
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
 from ganger.worker.object_views import record_of
 

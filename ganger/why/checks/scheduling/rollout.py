@@ -29,14 +29,20 @@ from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.job_parts import metadata_of
 
 
-class _StalledRollout(NamedTuple):
-    """A stalled rolling update: its running old Pods, pending new Pods, and ReplicaSets (newest last)."""
+class _Rollout(NamedTuple):
+    """A rolling update: its running old Pods, pending new Pods, and ReplicaSets (newest last)."""
 
     case: Case
     limits: RollingUpdateLimits
     old: Sequence[Pod]
     new: Sequence[Pod]
     sets: Sequence[JobPart]
+
+    @property
+    def is_stalled(self) -> bool:
+        """True if it may remove no more old Pods, even when all its bound Pods are ready."""
+        bound, limits = self.case.job.bound, self.limits
+        return not any(pod.deletion for pod in bound) and len(bound) <= limits.replicas - limits.unavailable
 
     def replica_set_edits(self, *, new: int, keeps_old: bool = False) -> tuple[Edit, ...]:
         """Return the edits by which the controller resizes the ReplicaSets; none if they were not read."""
@@ -65,7 +71,7 @@ class StalledRolloutCheck(Check):
         return case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (stalled := _find_stalled_rollout(case)) is None:
+        if (stalled := _find_rollout(case)) is None or not stalled.is_stalled:
             return
         limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
         stay: Phrase = (
@@ -100,15 +106,19 @@ class StalledRolloutCheck(Check):
         )
 
 
-def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
-    """Return the rolling update of the job's Deployment, if it may remove no more old Pods."""
+def rollout_can_make_room(case: Case) -> bool:
+    """Return True if only old Pods are in the way of a new Pod, and the rollout may still remove some."""
+    rollout = _find_rollout(case)
+    return rollout is not None and not rollout.is_stalled and bool(_shortage_caused_by_old_pods(rollout))
+
+
+def _find_rollout(case: Case) -> _Rollout | None:
+    """Return the rolling update of the job's Deployment, if old Pods run and a new Pod waits."""
     if case.ref.kind == "Pod" and case.job.pending and TEMPLATE_HASH in dict(case.job.pending[0].labels):
         case = dataclasses.replace(case, ref=case.job_of(case.job.pending[0]))
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is None or (limits := facts.rolling) is None or not (job.pending or job.missing):
-        return None
-    if any(pod.deletion for pod in job.bound) or len(job.bound) > limits.replicas - limits.unavailable:
         return None
     sets = sorted(
         (part for part in job.parts[1:] if part.manifest),
@@ -119,17 +129,17 @@ def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
     newest = (TEMPLATE_HASH, labels[-1].get(TEMPLATE_HASH) if labels else None)
     old = [pod for pod in job.bound if newest not in pod.labels]
     new = [pod for pod in job.pending if newest in pod.labels]
-    return _StalledRollout(case, limits, old, new, sets) if old and newest[1] else None
+    return _Rollout(case, limits, old, new, sets) if old and newest[1] else None
 
 
-def _shortage_caused_by_old_pods(stalled: _StalledRollout) -> str:
+def _shortage_caused_by_old_pods(rollout: _Rollout) -> str:
     """Return `resources` or `quota` if a new Pod lacks that only because of the old Pods; else empty."""
-    case = stalled.case
-    if stalled.new:
-        one = dataclasses.replace(case, ref=Ref.parse(stalled.new[0].subject), shared=None)
+    case = rollout.case
+    if rollout.new:
+        one = dataclasses.replace(case, ref=Ref.parse(rollout.new[0].subject), shared=None)
         if one.unit is None or one.unit.scheduling_state is not SchedulingState.REFUSED:
             return ""
-        after = one.after_edits([DeleteObject("Pod", pod.key) for pod in stalled.old])
+        after = one.after_edits([DeleteObject("Pod", pod.key) for pod in rollout.old])
         return (
             "resources"
             if after and after.unit and after.unit.scheduling_state is SchedulingState.FITS
@@ -137,13 +147,13 @@ def _shortage_caused_by_old_pods(stalled: _StalledRollout) -> str:
         )
     from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
 
-    if not stalled.sets or not any(QuotaExceededCheck().run(case)):
+    if not rollout.sets or not any(QuotaExceededCheck().run(case)):
         return ""
-    after = case.after_edits(stalled.replica_set_edits(new=stalled.limits.replicas))
+    after = case.after_edits(rollout.replica_set_edits(new=rollout.limits.replicas))
     return "quota" if after and not any(QuotaExceededCheck().run(after)) else ""
 
 
-def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
+def _rollout_remedies(stalled: _Rollout, step: int) -> list[Remedy]:
     """Return remedies that change the Deployment's strategy so that `step` new Pods can start together."""
     replicas, bound = stalled.limits.replicas, len(stalled.case.job.bound)
     end, down = stalled.replica_set_edits(new=replicas), min(max(replicas - bound, 0) + step, replicas)
@@ -163,11 +173,11 @@ def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
     return remedies
 
 
-def _with_cost_of_stopping_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+def _with_cost_of_stopping_pods(stalled: _Rollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     return replace(remedy, loses=(loss_if_stopped(stalled.case, remedy.subjects[0], pods),))
 
 
-def _each_old_pod_frees_room(stalled: _StalledRollout) -> bool:
+def _each_old_pod_frees_room(stalled: _Rollout) -> bool:
     """Return True if a new Pod fits no matter which one of the old Pods the controller deletes."""
     room = FreeRoom(stalled.case.state)
     for pod in stalled.old if stalled.new else ():
@@ -178,14 +188,12 @@ def _each_old_pod_frees_room(stalled: _StalledRollout) -> bool:
     return True
 
 
-def _rolling_update_remedy(
-    stalled: _StalledRollout, field: str, value: int, edits: tuple[Edit, ...]
-) -> Remedy:
+def _rolling_update_remedy(stalled: _Rollout, field: str, value: int, edits: tuple[Edit, ...]) -> Remedy:
     return _change_strategy_remedy(stalled, field, str(value), {"rollingUpdate": {field: value}}, edits)
 
 
 def _change_strategy_remedy(
-    stalled: _StalledRollout, what: str, to: str, strategy: Mapping[str, Any], edits: tuple[Edit, ...]
+    stalled: _Rollout, what: str, to: str, strategy: Mapping[str, Any], edits: tuple[Edit, ...]
 ) -> Remedy:
     ref = stalled.case.job.parts[0].ref
     return Remedy(
