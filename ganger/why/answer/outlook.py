@@ -91,10 +91,8 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
         can_wait = (
             all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
         ) or None
-    if can_wait is False and rollout_can_make_room(case):
-        summary = (*main.summary, " until its rollout removes an old Pod")
-        wait = Remedy(kind=WAIT_FOR_JOBS, phrase=("wait: the rollout goes on when its bound Pods are ready",))
-        return [replace(main, summary=summary, remedies=(wait, *main.remedies)), *findings[1:]]
+    if can_wait is False and (makes_room := rollout_can_make_room(case)) is not False:
+        return [_with_rollout_outlook(main, is_certain=bool(makes_room)), *findings[1:]]
     if is_single:
         main = main.with_clauses_after_first(
             _resource_users_clauses(case, main, only_lasting=can_wait is False)
@@ -111,6 +109,16 @@ def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome
     if not is_single:
         return [replace(main, summary=("it waits its turn; ", *main.summary)), *findings[1:]]
     return [_with_queue_position(case, main), *findings[1:]]
+
+
+def _with_rollout_outlook(main: Finding, *, is_certain: bool) -> Finding:
+    """Return `main` for a new Pod that needs the room of old Pods, which its rollout may still remove."""
+    if not is_certain:
+        summary = (*main.summary, "; its rollout may not remove enough old Pods")
+        return replace(main, summary=summary, is_used_by_others=None)
+    summary = (*main.summary, " until its rollout removes an old Pod")
+    wait = Remedy(kind=WAIT_FOR_JOBS, phrase=("wait: the rollout goes on when its bound Pods are ready",))
+    return replace(main, summary=summary, remedies=(wait, *main.remedies))
 
 
 def _lasting_anti_affinity_clause(case: Case, main: Finding) -> Iterator[Phrase]:

@@ -137,6 +137,18 @@ def test_rollout_that_may_still_remove_an_old_pod_is_not_stuck(subject, forks):
     assert answer(rollout(4, new_cpu=5), subject, forks=forks).outlook == "stuck"
 
 
+@pytest.mark.parametrize("forks", [0, 40])
+@pytest.mark.parametrize("subject", ["Deployment/team/train", "Pod/team/new-0"])
+def test_rollout_is_not_told_to_wait_if_a_new_pod_needs_the_room_of_two_old_pods(subject, forks):
+    objects = [each for each in rollout(4, new_cpu=8, maxUnavailable=1) if each["kind"] != "Node"]
+    for spec in (each["spec"] for each in objects if "nodeName" in each["spec"]):
+        spec |= {"restartPolicy": "Always", "nodeName": "n"}
+    told = answer([node("n", 16), *objects], subject, forks=forks)
+    assert told.outlook == "unknown"
+    assert told.findings[0].summary.endswith("its rollout may not remove enough old Pods")
+    assert not any(each.change.startswith("wait") for each in told.would_help)
+
+
 def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})

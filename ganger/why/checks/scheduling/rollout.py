@@ -106,10 +106,15 @@ class StalledRolloutCheck(Check):
         )
 
 
-def rollout_can_make_room(case: Case) -> bool:
-    """Return True if only old Pods are in the way of a new Pod, and the rollout may still remove some."""
+def rollout_can_make_room(case: Case) -> bool | None:
+    """Return whether a new Pod fits when the rollout removes its next old Pod.
+
+    None if only old Pods are in the way, but it matters which or how many of them the controller removes.
+    """
     rollout = _find_rollout(case)
-    return rollout is not None and not rollout.is_stalled and bool(_shortage_caused_by_old_pods(rollout))
+    if rollout is None or rollout.is_stalled or not _shortage_caused_by_old_pods(rollout):
+        return False
+    return _each_old_pod_frees_room(rollout) or None
 
 
 def _find_rollout(case: Case) -> _Rollout | None:
