@@ -140,7 +140,9 @@ def deep_copy_as_plain_data(state: State) -> object:
             fields = msgspec.structs.asdict(value)
         elif isinstance(value, (tuple, list, deque)):
             parts = [each if _is_shareable(each.__class__) else copy_mutable(each) for each in value]
-            return dict(zip(value._fields, parts, strict=True)) if hasattr(value, "_fields") else parts
+            if not isinstance(value, tuple):
+                return parts
+            return dict(zip(names, parts, strict=True)) if (names := _field_names(value)) else tuple(parts)
         elif isinstance(value, set):
             return frozenset(value)
         elif isinstance(value, np.ndarray):
