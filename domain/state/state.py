@@ -542,6 +542,17 @@ class State:
         """Return the keys of the PodGroups at or below a group. The group itself need not exist."""
         return [key] if kind == POD_GROUP else [leaf.key for leaf in self.forest.leaves(key)]
 
+    def bound_pods(self) -> Iterator[Pod]:
+        """Yield the Pods that are on nodes and have not ended. It scans all Pods."""
+        return (pod for pod in self.pods.values() if pod.node is not None and not pod.terminal)
+
+    def bound_pods_by_node(self) -> dict[str, list[Pod]]:
+        """Return `bound_pods` by node name. Unlike `pods_by_node`, it has their order and builds no index."""
+        found: dict[str, list[Pod]] = {}
+        for pod in self.bound_pods():
+            found.setdefault(str(pod.node), []).append(pod)
+        return found
+
     def bound_pods_below(self, kind: str, key: str) -> list[Pod]:
         """The Pods of a PodGroup, or of all PodGroups below a composite, that are on nodes, oldest first."""
         leaves = self.leaf_group_keys(kind, key)

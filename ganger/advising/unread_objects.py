@@ -86,8 +86,7 @@ def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
 
 
 def _missing_nodes_with_pods(state: State) -> set[str]:
-    used = {pod.node for pod in state.pods.values() if pod.node is not None and not pod.terminal}
-    return used - state.node_records.keys()
+    return {str(pod.node) for pod in state.bound_pods()} - state.node_records.keys()
 
 
 def _is_node_unparsable(cluster: Cluster, state: State, node: str) -> bool:

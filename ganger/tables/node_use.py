@@ -10,7 +10,6 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts, is_node_ready
 from ganger.domain.kube.resources import PODS, parse_amounts
 from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpu_counter_for, total_gpus_of_pods
@@ -50,10 +49,7 @@ class NodeUse(NamedTuple):
 
 def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
     """Return each node's GPU use, sorted by name. Scans all Pods, so call it without the cluster's lock."""
-    on_node = defaultdict[str, list[Pod]](list)
-    for pod in state.pods.values():
-        if pod.node is not None and not pod.terminal:
-            on_node[pod.node].append(pod)
+    on_node = defaultdict(list, state.bound_pods_by_node())
     records, counts, uses = state.node_records, gpu_counter_for(state), []
     manifests = cluster.manifests_at([each.manifest for each in records.values()])
     for name in sorted(records):

@@ -140,10 +140,9 @@ def _program_name_hints(state: State) -> frozenset[str]:
     They are node label and taint keys, Pod and scheduler names, and the sources of Events.
     """
     nodes = map(state.nodes.facts, state.nodes.names())
-    running = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
     return frozenset().union(
         (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
-        (word for pod in running for word in (pod.name, pod.spec.scheduler)),
+        (word for pod in state.bound_pods() for word in (pod.name, pod.spec.scheduler)),
         (each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT)),
     )
 

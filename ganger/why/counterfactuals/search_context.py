@@ -91,11 +91,7 @@ class SearchContext:
     @cached_property
     def pods_by_node(self) -> dict[str, list[Pod]]:
         """The Pods that are on nodes and have not ended."""
-        found: dict[str, list[Pod]] = {}
-        for pod in self.state.pods.values():
-            if pod.node is not None and not pod.terminal:
-                found.setdefault(pod.node, []).append(pod)
-        return found
+        return self.state.bound_pods_by_node()
 
     @cached_property
     def waiting_claims(self) -> WaitingClaims:

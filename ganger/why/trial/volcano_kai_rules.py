@@ -122,9 +122,7 @@ def _request_whole_gpu_if_no_share(trial: Trial, pods: Sequence[Pod]) -> str:
         return ""
     pod, manifest, annotation = asking
     taken = Counter[tuple[str | None, str]]()
-    for other, its, _ in _gpu_sharing_pods(
-        trial, [each for each in state.pods.values() if each.node and not each.terminal]
-    ):
+    for other, its, _ in _gpu_sharing_pods(trial, list(state.bound_pods())):
         taken[other.node, dict(other.labels).get(GROUP_LABEL, other.key)] += _gpu_fraction(its)
     if any(each + _gpu_fraction(manifest) <= CARD for each in taken.values()):
         return ""

@@ -221,15 +221,14 @@ def _room_after_preemption(case: Case, priority: int, preemptor: Pod) -> FutureR
     def may_leave(pod: Pod) -> bool:
         return min(pod.spec.priority, priority_as_victim(state, pod)) < priority or pod_will_end(case, pod)
 
-    bound = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
     return case.cached_for_all_jobs(
-        lambda _: FutureRoom(state, list(filter(may_leave, bound))), (_room_after_preemption, highest)
+        lambda _: FutureRoom(state, list(filter(may_leave, state.bound_pods()))),
+        (_room_after_preemption, highest),
     )
 
 
 def bound_pods_that_will_end(case: Case) -> list[Pod]:
-    pods = case.state.pods.values()
-    return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_will_end(case, pod)]
+    return [pod for pod in case.state.bound_pods() if pod_will_end(case, pod)]
 
 
 def room_when_jobs_end(case: Case) -> FutureRoom:

@@ -189,7 +189,7 @@ def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobVi
     # No count covers devices.
     if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in pods):
         own = {pod.key for pod in job.pods}
-        others = (pod for pod in state.pods.values() if pod.node and not pod.terminal and pod.key not in own)
+        others = (pod for pod in state.bound_pods() if pod.key not in own)
         return (
             frozenset()
             if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in others)

@@ -297,11 +297,7 @@ class NodeSuitability:
 
     @cached_property
     def _pods_by_node(self) -> dict[str, list[Pod]]:
-        found: dict[str, list[Pod]] = {}
-        for pod in self._state.pods.values():
-            if pod.node is not None and not pod.terminal:
-                found.setdefault(pod.node, []).append(pod)
-        return found
+        return self._state.bound_pods_by_node()
 
 
 def suitability_for_shape(state: State, shape: ShapeFinding, now: int) -> NodeSuitability | None:

@@ -49,6 +49,5 @@ def _bound_pods_with_affinity(state: State, shape: PodShape) -> Iterator[PodOnNo
         is_usable = (node := str(pod.node)) in state.nodes and fits_if_empty(state.nodes.facts(node), shape)
         return not is_usable, is_expected_to_end(pod)
 
-    bound = (pod for pod in state.pods.values() if pod.spec.peer.terms and pod.node and not pod.terminal)
-    for pod in sorted(bound, key=rank):
+    for pod in sorted((pod for pod in state.bound_pods() if pod.spec.peer.terms), key=rank):
         yield PodOnNode(str(pod.key), str(pod.node), pod.spec.peer)
