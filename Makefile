@@ -32,7 +32,7 @@ demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang h
 	@$(VENV_PYTHON) -m examples.demo
 
 demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
-	@PYTHONPATH=tests $(VENV_PYTHON) -m real_cluster.two_jobs
+	@PYTHONPATH=tests $(VENV_PYTHON) -m support.real_cluster.two_jobs
 
 test: .venv/dev ## run the tests; CI=true runs all of them, and lint; ARGS=-x goes to pytest
 	@$(MAKE) --no-print-directory --jobs=2 --keep-going $(if $(CI),lint) pytest
@@ -46,7 +46,7 @@ test-quick: .venv/dev ## run the tests that start no process; ARGS as above
 # $(origin): only the command line can name a cluster, never a variable that the shell happens to have.
 given = $(if $(findstring command line,$(origin $1)),$2='$($1)')
 test-nodes: .venv/dev ## test with a real kubelet in QEMU; CONTEXT=kind-kind uses that cluster; ONLY=gang
-	@PYTHONPATH=tests $(VENV_PYTHON) -m real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image)
+	@PYTHONPATH=tests $(VENV_PYTHON) -m support.real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image)
 
 lint: .venv/dev ## check style, types and imports
 	$(VENV_PYTHON) -m ruff check .
@@ -62,7 +62,7 @@ bench: .venv/dev ## measure; ONLY=fold measures one thing
 	@PYTHONPATH=tests $(VENV_PYTHON) -m benchmarks $(ONLY)
 
 soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills MINUTES=60 ROUNDS=20 SEED=1
-	@PYTHONPATH=tests $(VENV_PYTHON) -m soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
+	@PYTHONPATH=tests $(VENV_PYTHON) -m support.soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
 
 docs: .venv/dev ## write the generated parts of the manual, and the outputs of its examples
 	$(VENV_PYTHON) -m pytest tests/manual -m 'not slow' --rewrite-golden $(ARGS)

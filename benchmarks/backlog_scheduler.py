@@ -43,10 +43,10 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
-from real_cluster.cluster import RealCluster, node_of, real_cluster
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.serving import GANGER
+from support.real_cluster.cluster import RealCluster, node_of, real_cluster
 
 RUNS: Final = 3
 FEW: Final = 1_000

@@ -21,7 +21,7 @@ from ganger.plan.load import KueueChange, LoadWorkload, load_of_trace
 from ganger.plan.run import simulate_load
 from ganger.simulate.trace_jobs import QUEUE
 from ganger.simulate.traces import Trace
-from reference.gpu_policy import made_up_trace, waits_of
+from support.reference.gpu_policy import made_up_trace, waits_of
 
 JOBS, NODES = 5_000, 100
 

@@ -7,10 +7,10 @@ import tempfile
 from pathlib import Path
 
 from benchmarks.harness import Row
-from real_cluster.cluster import real_cluster
-from real_cluster.short_jobs import record_short_jobs
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs
 from support.commands.serving import GANGER
+from support.real_cluster.cluster import real_cluster
+from support.real_cluster.short_jobs import record_short_jobs
 
 JOBS = 300
 

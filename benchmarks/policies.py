@@ -12,7 +12,7 @@ from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import Load, load_of_trace
 from ganger.plan.run import simulate_load
 from ganger.simulate.traces import Trace, read_trace
-from reference.gpu_policy import made_up_trace
+from support.reference.gpu_policy import made_up_trace
 
 _OF_THE_DEMO = Path(__file__).parent.parent / "examples" / "traces" / "acme-kalos-2023"
 

@@ -21,8 +21,8 @@ from typing import Final
 from benchmarks import kube
 from benchmarks.harness import THE_COST, Row
 from ganger.testing.manifests import Manifest, pod
-from real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 from support.api_servers.real_api_server import HOW_TO_INSTALL, has_programs, wait_until
+from support.real_cluster.cluster import RealCluster, gang_labels, node_of, paused, real_cluster
 
 RUNS: Final = 7
 FEW_NODES: Final = 10

@@ -19,9 +19,9 @@ from benchmarks.harness import Row
 from benchmarks.indexed_jobs import JOBS, ROOM, JobsApiServer, job_of_pod, key_of, pod_of_job
 from benchmarks.listed_pods import DELETING, RUNNING, SUCCEEDED
 from ganger.domain.kube.kinds import POD
-from real_cluster.cluster import node_of
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.serving import GANGER
+from support.real_cluster.cluster import node_of
 
 PODS: Final = 50_000
 GANG: Final = 4

@@ -1,6 +1,5 @@
 """All answers about Pods with volumes and devices agree with the State."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,10 +10,11 @@ from ganger.store.engine import Store
 from support.commands.cli_world import Ganger
 from support.objects.build import group
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
+from support.paths import SCENARIOS
 from support.running.api_world import Api
 from support.suite.rounds import sample
 
-STORAGE = Path(__file__).parent.parent / "storage"
+STORAGE = SCENARIOS / "storage"
 SPREAD = """
     claims/binding-conditions claims/composite-lacks-a-device claims/gang-claim-and-volume-refused
     claims/gang-selector-error claims/gang-shares-a-claim-node-too-small claims/no-rack-with-devices

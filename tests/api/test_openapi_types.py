@@ -22,14 +22,14 @@ from ganger.domain.log.events import PAYLOADS, VERSIONS
 from ganger.domain.log.upcasters import encode_event_for_append
 from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
-from support.paths import REPO, TESTS
+from support.paths import DATA, REPO
 from support.running.api_world import GANGER_V1, Api
 from support.running.tokens import bearer, require_tokens
 
 Json = dict[str, Any]
 
 TRAIN = f"{GANGER_V1}/namespaces/default/podgroups/train"
-RELEASED = json.loads((TESTS / "api" / "openapi_names_85183abc.json").read_text())
+RELEASED = json.loads((DATA / "openapi_names_85183abc.json").read_text())
 """The operation ids and the names of the schemas in `/openapi.json` of that release."""
 
 
@@ -106,7 +106,7 @@ def test_log_events_of_every_type_validate_against_the_openapi_schema(
 
 def test_events_of_earlier_versions_validate_against_the_schema(api: Api, document: Json) -> None:
     older = {}
-    for file in sorted((TESTS / "releases").glob("*/*.jsonl.zst")):
+    for file in sorted((DATA / "releases").glob("*/*.jsonl.zst")):
         with zstandard.open(file, "rt") as lines:
             for event in (row["event"] for row in map(json.loads, lines) if "event" in row):
                 if event["version"] < VERSIONS[event["type"]]:

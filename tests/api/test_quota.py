@@ -4,7 +4,6 @@ import gzip
 import json
 import re
 from copy import deepcopy
-from pathlib import Path
 
 import pytest
 
@@ -13,12 +12,13 @@ from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.story.excerpt import Excerpt
 from support.pages.html_pages import Page
+from support.paths import DATA
 from support.running.api_world import GANGER_V1
 from support.running.observed import added
 from support.running.tokens import bearer, require_tokens
 from support.suite.rounds import sample
 
-NAMED = Path(__file__).parents[1] / "saved_clusters" / "quota" / "named"
+NAMED = DATA / "saved_clusters" / "quota" / "named"
 READER, ADMIN = bearer("ada"), bearer("root")
 GPU = "nvidia.com/gpu"
 

@@ -19,7 +19,7 @@ from support.api_servers.scripted_api_server import (
 from support.commands.cli_world import Ganger
 from support.objects import job_objects as jobs
 from support.objects.job_objects import NODE, TEMPLATE, owned, pod
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.creating import CREATED, thing
 from support.suite.rounds import rounds
 
@@ -313,7 +313,7 @@ def test_broken_file_in_a_bundle_is_fatal_only_if_its_kind_is_needed(
 @pytest.mark.parametrize("is_said", [True, False], ids=["the scheduler says so", "an empty list"])
 def test_why_names_a_missing_device_class_instead_of_asking_for_its_dump(ganger, folder, is_said) -> None:
     objects = json.loads(
-        gzip.decompress((TESTS / "saved_clusters/devices/class-missing.json.gz").read_bytes())
+        gzip.decompress((DATA / "saved_clusters/devices/class-missing.json.gz").read_bytes())
     )["items"]
     files = ["-f", str(folder / "cluster.json")]
     if not is_said:

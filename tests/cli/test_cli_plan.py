@@ -14,13 +14,13 @@ import pytest
 from ganger.plan import plan as planning
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import shared_cluster
-from real_cluster.short_jobs import NODES, record_short_jobs
-from reference.gpu_policy import made_up_trace
 from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_programs, wait_until
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
+from support.real_cluster.cluster import shared_cluster
+from support.real_cluster.short_jobs import NODES, record_short_jobs
+from support.reference.gpu_policy import made_up_trace
 from tests.plan.test_node_and_job_changes import two_jobs
 from tests.plan.test_runs import LiveRun
 

@@ -11,6 +11,7 @@ import yaml
 from support.commands.cli_world import Ganger, MemoryCluster, sample_cluster
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import example
+from support.paths import DATA
 from support.running.threaded_server import listening, serving
 
 
@@ -358,7 +359,7 @@ def test_client_retries_a_429_only_briefly_and_with_retry_after(
 def test_podgroups_of_other_kubernetes_versions_apply_to_a_server(
     server: str, ganger: Ganger, name: str
 ) -> None:
-    file = Path(__file__).parent / "versions" / f"{name}.json"
+    file = DATA / "kubernetes_versions" / f"{name}.json"
     ganger("apply", "--server", server, "-f", str(file))
     assert "train" in ganger("get", "podgroups", "--server", server).out
 

@@ -13,7 +13,7 @@ from ganger.report.rows import JobRow, Projection
 from ganger.store.engine import schema_versions
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving
-from support.paths import REPO
+from support.paths import DATA, REPO
 
 LENT = str(REPO / "examples" / "clusters" / "kueue-lent.json")
 
@@ -64,7 +64,7 @@ def test_a_running_cluster_counts_all_namespaces_that_can_be_read(ganger, folder
 
 def test_report_reads_an_old_store_without_upgrading_its_schema(ganger, folder):
     store = folder / "ganger.db"
-    store.write_bytes(gzip.decompress((REPO / "tests/releases/4db36eea/ganger.db.gz").read_bytes()))
+    store.write_bytes(gzip.decompress((DATA / "releases/4db36eea/ganger.db.gz").read_bytes()))
     assert json.loads(ganger("report", "-o", "json").out)["total"]["jobs"] > 0
     assert schema_versions(str(store)).current == "0009"
 

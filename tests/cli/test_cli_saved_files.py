@@ -7,14 +7,14 @@ import lzma
 import shutil
 import tarfile
 import zipfile
-from pathlib import Path
 
 import pytest
 import yaml
 
 from support.objects.build import node, pod
+from support.paths import DATA
 
-SAVED = Path(__file__).parent / "saved"
+SAVED = DATA / "saved_files"
 CLEAN = (SAVED / "cluster.json").read_text()
 ITEMS = json.loads(CLEAN)["items"]
 ANSWER = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"

@@ -2,11 +2,11 @@
 
 import pytest
 
-from failing_cluster.kubelets import Fault
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import HoldPaused
 from ganger.store.log import EventLog
 from support.commands.cli_world import open_new_store
+from support.failing_cluster.kubelets import Fault
 from support.running.api_world import Api
 from support.running.staged_failures import StagedFailures
 

@@ -29,6 +29,7 @@ from ganger.testing.manifests import (
 from support.commands.cli_world import MemoryCluster
 from support.commands.odd_input import NOT_THERE, ganger, no_settings, paths
 from support.objects.build import composite, group, node, pod
+from support.paths import DATA
 from support.suite.rounds import rounds
 
 Event = dict[str, Any]
@@ -227,7 +228,7 @@ def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
 @pytest.mark.parametrize("number", range(9, FORMAT))
 def test_a_window_that_an_earlier_release_exported_is_replayed(number: int, tmp_path: Path) -> None:
     """Before FORMAT is raised, export a window with `log export --since` and put it beside this file."""
-    file = Path(__file__).with_name(f"window-of-format-{number}.jsonl")
+    file = DATA / "snapshots" / f"window-of-format-{number}.jsonl"
     with chdir(tmp_path):
         assert ganger("log", "import", str(file)).code == 0
         assert ganger("replay").code == 0

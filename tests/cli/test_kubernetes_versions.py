@@ -14,9 +14,10 @@ from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.record_process import RecordProcess
 from support.objects import build
+from support.paths import DATA
 from support.running.observed import added, observed
 
-DUMPS = Path(__file__).parent / "versions"
+DUMPS = DATA / "kubernetes_versions"
 LACKS_A_GPU = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"
 GANGS = [
     ("k135-below-minimum", "Gated", "2 of 3 members exist"),

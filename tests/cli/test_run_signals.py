@@ -11,10 +11,10 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.commands.forking import python
 from support.objects.build import node, pod
+from support.paths import PROGRAMS
 from support.stores.leasing import current_lease
 from support.suite.rounds import rounds, sample
 
-HERE = Path(__file__).resolve().parent
 TIMEOUT_S = 120
 
 LINES = (1, 2, 3, 5, 8, 13, 21, 34, 55, 89, 144, 233, 377, 610, 987)
@@ -32,7 +32,7 @@ def test_signal_at_any_moment_stops_run_cleanly_and_releases_the_lease(
         f"{number} 0 {seed}" for seed in range(1, rounds(3, ci=6))
     ]
     ran = subprocess.run(
-        [*python(), HERE / "interrupting.py", sqlite_path],
+        [*python(), PROGRAMS / "interrupting.py", sqlite_path],
         input="\n".join(tasks),
         capture_output=True,
         text=True,

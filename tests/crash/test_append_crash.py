@@ -4,21 +4,20 @@ import os
 import signal
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from crash.crashing import BEFORE, append_batch, batch_of, prepare
 from ganger.domain.log.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
+from support.paths import PROGRAMS
+from support.programs.crashing import BEFORE, append_batch, batch_of, prepare
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
-HERE = Path(__file__).resolve().parent
 MOST_STEPS = 200
 
 
@@ -28,7 +27,10 @@ class Crasher:
     def __init__(self, location: str) -> None:
         self.location = location
         self._process = Forked(
-            [str(HERE / "crashing.py"), location], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [str(PROGRAMS / "crashing.py"), location],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
         )
 
     def killed(self, stream: str, scenario: str, step: int) -> bool:
@@ -96,7 +98,9 @@ def test_sigkill_loses_no_acknowledged_event_and_leaves_no_half_batch(
     location: str, acknowledged: int
 ) -> None:
     """Not between statements but anywhere; the process says what was acknowledged until it dies."""
-    process = Forked([str(HERE / "acknowledging.py"), location, "default"], stdout=subprocess.PIPE, text=True)
+    process = Forked(
+        [str(PROGRAMS / "acknowledging.py"), location, "default"], stdout=subprocess.PIPE, text=True
+    )
     assert process.stdout is not None
     for _ in range(acknowledged):
         process.stdout.readline()

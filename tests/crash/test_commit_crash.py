@@ -4,7 +4,6 @@ import os
 import subprocess
 from collections.abc import Iterator
 from itertools import count
-from pathlib import Path
 
 import pytest
 
@@ -21,11 +20,11 @@ from ganger.worker.cycle_worker import Worker
 from support.commands.forking import Forked
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.memory_clusters import entities_with_missed_retry
+from support.paths import PROGRAMS
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
-HERE = Path(__file__).resolve().parent
 MOST_STEPS = 400
 
 RUNS = {"ganger.dev/run-seconds": "30"}
@@ -46,7 +45,7 @@ class Killer:
 
     def __init__(self, location: str) -> None:
         self._process = Forked(
-            [str(HERE / "working.py"), location], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+            [str(PROGRAMS / "working.py"), location], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def killed(self, stream: str, step: int) -> bool:

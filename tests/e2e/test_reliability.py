@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from soak import kills, outages, pauses, poison, starve
-from soak.acknowledged import Acknowledged
-from soak.clients import watching, writing
-from soak.harness import Harness
 from support.objects.build import node, pod
 from support.running.api_world import PODS
+from support.soak import kills, outages, pauses, poison, starve
+from support.soak.acknowledged import Acknowledged
+from support.soak.clients import watching, writing
+from support.soak.harness import Harness
 from support.suite.rounds import rounds
 
 

@@ -8,8 +8,8 @@ from posixpath import relpath
 
 from ganger.domain.findings.finding import Stage
 from ganger.why.checks.registry import checks_of
-from manual.markdown import REFERENCE, with_generated
 from support.commands.cli_world import Ganger
+from support.manual.markdown import REFERENCE, with_generated
 from support.objects.saved import SAVED
 from support.questions.asking import NAMED, REPORTS, named_case, report
 

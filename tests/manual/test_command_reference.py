@@ -10,7 +10,7 @@ import pytest
 
 from ganger.cli.main import COMMANDS, HELP_SECTIONS, ganger, run
 from ganger.cli.source.flags import add_kubectl_flags
-from manual.markdown import REFERENCE, table, with_generated
+from support.manual.markdown import REFERENCE, table, with_generated
 
 HEAD = ("option", "meaning")
 

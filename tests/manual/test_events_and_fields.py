@@ -17,10 +17,10 @@ from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import CapacityPlan, GoalRecordedWaits
 from ganger.report.totals import GROUPINGS, report_columns
 from ganger.store.retention.sizes import StoreSize
-from manual.markdown import REFERENCE, table, with_generated
-from manual.schema_tables import description, field_table, link, names_in, type_of, with_parts
-from releases import surface
+from support.manual.markdown import REFERENCE, table, with_generated
+from support.manual.schema_tables import description, field_table, link, names_in, type_of, with_parts
 from support.paths import REPO
+from support.releases import surface
 from support.running.api_world import GANGER_V1
 
 ANSWERS = {

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from support.objects.saved import saved_clusters
+from support.paths import DATA
 from support.running.observed import RECORDINGS, as_listed, read_changes, recorded
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -50,7 +51,7 @@ def _objects(name: str) -> dict[str, Any]:
         return {"apiVersion": "v1", "kind": "List", "items": renamed}
     if name == "kueue-lent":
         text = gzip.decompress(
-            (ROOT / "tests/saved_clusters/quota/named/lent-no-reclaim/after.json.gz").read_bytes()
+            (DATA / "saved_clusters/quota/named/lent-no-reclaim/after.json.gz").read_bytes()
         )
         text = re.sub(rb"n04-([ab])\b", rb"team-\1", text).replace(b"n04-", b"")
         return json.loads(text.replace(b"n04", b"research"))

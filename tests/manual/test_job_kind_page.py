@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import fields
 
 from ganger.domain.workloads.jobs.job_kind import JobKindSpec, RoleDeclaration
-from manual.markdown import REFERENCE
+from support.manual.markdown import REFERENCE
 
 
 @pytest.mark.parametrize(("head", "struct"), [("`spec`", JobKindSpec), ("a role", RoleDeclaration)])

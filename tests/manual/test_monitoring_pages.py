@@ -23,9 +23,9 @@ from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from manual.markdown import REFERENCE, table, with_generated
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.commands.record_process import RecordProcess
+from support.manual.markdown import REFERENCE, table, with_generated
 from support.paths import REPO
 from support.questions.asking import case_of, report
 from support.stores.empty_store import open_new_store

@@ -7,9 +7,9 @@ import sys
 
 import yaml
 
-from manual.markdown import REFERENCE, with_generated
 from support.commands.agent import in_process
 from support.commands.walkthrough import python_blocks
+from support.manual.markdown import REFERENCE, with_generated
 from support.paths import REPO
 
 

@@ -6,7 +6,7 @@ from starlette.requests import Request
 
 from ganger.api.access import PathRight
 from ganger.api.auth.rules import OPEN_PATHS, READER_PATHS, access_rules_by_route
-from manual.markdown import REFERENCE, table, with_generated
+from support.manual.markdown import REFERENCE, table, with_generated
 
 PAGE = REFERENCE / "rights.md"
 SCOPES = {"path": " in the namespace", "query": " in the namespace of `?namespace=`, if given"}

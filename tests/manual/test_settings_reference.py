@@ -12,7 +12,7 @@ from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
-from manual.markdown import REFERENCE, table, with_generated
+from support.manual.markdown import REFERENCE, table, with_generated
 from support.paths import REPO
 
 PAGE = REFERENCE / "settings.md"

@@ -24,9 +24,9 @@ from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from reference.gpu_policy import made_up_trace, waits_of
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned
+from support.reference.gpu_policy import made_up_trace, waits_of
 from support.running.observed import observed, recorded
 from support.suite.rounds import rounds
 

@@ -16,9 +16,9 @@ from ganger.domain.kube.profile import (
 )
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
-from soak.__main__ import SCENARIOS
 from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO
+from support.soak.__main__ import SCENARIOS
 
 DOCS = REPO / "docs"
 

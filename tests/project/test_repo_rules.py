@@ -11,11 +11,11 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from support.paths import REPO
+from support.paths import REPO, SCENARIOS
 
 COPIED = (
     REPO / "examples" / "traces",
-    *(REPO / "tests" / folder for folder in ("cases", "conformance", "histories")),
+    *(SCENARIOS / folder for folder in ("cases", "conformance", "histories")),
 )
 TOOLS_FOLDER = re.compile(r"__pycache__|build|dist|.+\.egg-info|\.(?!ci$).+")
 TEXT_SUFFIXES = frozenset(".ini .json .lock .mako .md .py .toml .txt .yaml".split())

@@ -9,13 +9,14 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from reference.amounts import offered, quantity, requested, requested_when_scored
-from reference.backoff import SECOND, backoff_us, due_us
-from reference.cycle import SKIPPED, WAITING, ConditionText
-from reference.filters import Host, refuse
-from reference.forest import minimum_of
-from reference.model import INITIALLY, SILENCE, Condition, Model, OutOfScope, rfc3339
-from reference.scores import (
+from support.paths import SCENARIOS
+from support.reference.amounts import offered, quantity, requested, requested_when_scored
+from support.reference.backoff import SECOND, backoff_us, due_us
+from support.reference.cycle import SKIPPED, WAITING, ConditionText
+from support.reference.filters import Host, refuse
+from support.reference.forest import minimum_of
+from support.reference.model import INITIALLY, SILENCE, Condition, Model, OutOfScope, rfc3339
+from support.reference.scores import (
     balance,
     balanced_allocation,
     image_locality,
@@ -24,12 +25,11 @@ from reference.scores import (
     taint_toleration,
     totals,
 )
-from reference.tree import SUCCESS, UNSCHEDULABLE, WAIT, feasibility
-from reference.trials import is_deleting
+from support.reference.tree import SUCCESS, UNSCHEDULABLE, WAIT, feasibility
+from support.reference.trials import is_deleting
 
 Manifest = dict[str, Any]
 
-TESTS = Path(__file__).parents[1]
 GROUPS = ("PodGroup", "CompositePodGroup")
 NEVER = 10**18
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -314,7 +314,7 @@ def steps_of(path: Path) -> list[Manifest]:
 @cache
 def scenarios() -> list[Any]:
     """All that an API server would not refuse."""
-    folders = (TESTS / "cases", TESTS / "conformance", TESTS / "histories")
+    folders = (SCENARIOS / "cases", SCENARIOS / "conformance", SCENARIOS / "histories")
     return [
         pytest.param(path, id=f"{path.parent.name}/{path.stem}")
         for path in sorted(path for folder in folders for path in folder.rglob("*.yaml"))

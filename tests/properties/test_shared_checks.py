@@ -11,9 +11,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from failing_cluster.jobs import Job, JobController
-from failing_cluster.kubelets import Fault, Kubelets
-from failing_cluster.objects import HOUR, MINUTE, Objects
 from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
@@ -22,6 +19,9 @@ from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of
+from support.failing_cluster.jobs import Job, JobController
+from support.failing_cluster.kubelets import Fault, Kubelets
+from support.failing_cluster.objects import HOUR, MINUTE, Objects
 from support.objects.busy_clusters import BusyCluster
 from support.objects.saved import saved_clusters
 from support.objects.sweeps import as_sweep

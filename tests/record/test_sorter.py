@@ -19,7 +19,7 @@ from ganger.record.change_sorter import (
 )
 from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.testing.manifests import pod
-from real_cluster.cluster import gang_labels
+from support.real_cluster.cluster import gang_labels
 
 PODS, NODES = Scope("pods", "Pod"), Scope("nodes", "Node")
 EVENTS, WORKLOADS = Scope("events", "Event"), Scope("workloads.kueue.x-k8s.io", "Workload")

@@ -22,10 +22,10 @@ from ganger.store.leases import read_lease_status
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
-from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.real_cluster.cluster import node_of, shared_cluster
 from support.stores.waiting import wait_for
 
 HOUR = 3600 * SECOND

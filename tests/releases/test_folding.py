@@ -3,7 +3,6 @@
 import json
 import lzma
 from contextlib import closing
-from pathlib import Path
 
 import pytest
 
@@ -11,20 +10,21 @@ from ganger.cli.main import run
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from releases.states import described, differences, states
+from support.paths import DATA
+from support.releases.states import described, differences, states
 
-HERE = Path(__file__).resolve().parent
-LOGS = sorted(f"{path.parent.name}/{path.name.removesuffix('.db.xz')}" for path in HERE.glob("*/*.db.xz"))
+FOLDER = DATA / "releases"
+LOGS = sorted(f"{path.parent.name}/{path.name.removesuffix('.db.xz')}" for path in FOLDER.glob("*/*.db.xz"))
 
 
 def unpacked(log, folder):
-    (folder / "ganger.db").write_bytes(lzma.decompress((HERE / f"{log}.db.xz").read_bytes()))
+    (folder / "ganger.db").write_bytes(lzma.decompress((FOLDER / f"{log}.db.xz").read_bytes()))
     return str(folder / "ganger.db")
 
 
 @pytest.mark.parametrize("log", LOGS)
 def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path):
-    folded = json.loads(lzma.decompress((HERE / f"{log}.states.xz").read_bytes()))
+    folded = json.loads(lzma.decompress((FOLDER / f"{log}.states.xz").read_bytes()))
     for settings in filter(None, (each["config"]["gpu"] for each in folded)):
         if settings["order"] == "smallest":  # the default, which no event names; it is now `fair`
             settings["order"] = "fair"

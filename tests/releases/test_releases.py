@@ -27,14 +27,14 @@ from ganger.store.report_cache import ReportCache
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from releases import surface
 from support.commands.cli_world import SETTINGS, Ganger
 from support.commands.serving import serving
+from support.paths import DATA, REPO, TESTS
+from support.releases import surface
 from support.running.api_world import PODS, Api
 
-HERE = Path(__file__).resolve().parent
-REPO = HERE.parents[1]
-RELEASES = sorted(path.parent.name for path in HERE.glob("*/surface.txt"))
+FOLDER = DATA / "releases"
+RELEASES = sorted(path.parent.name for path in FOLDER.glob("*/surface.txt"))
 each_release = pytest.mark.parametrize("release", RELEASES)
 
 MOVED = {"store.engine:open_store": "ganger.store.engine:open_store"}
@@ -81,14 +81,14 @@ def ganger(tmp_path, capsys, monkeypatch):
 
 def unpack(release):
     """Put the files of `release` into the current folder."""
-    Path("ganger.db").write_bytes(gzip.decompress((HERE / release / "ganger.db.gz").read_bytes()))
-    for file in (HERE / release).glob("*.zst"):
+    Path("ganger.db").write_bytes(gzip.decompress((FOLDER / release / "ganger.db.gz").read_bytes()))
+    for file in (FOLDER / release).glob("*.zst"):
         shutil.copy(file, ".")
 
 
 @cache
 def answers(release):
-    lines = gzip.decompress((HERE / release / "answers.jsonl.gz").read_bytes()).splitlines()
+    lines = gzip.decompress((FOLDER / release / "answers.jsonl.gz").read_bytes()).splitlines()
     return {each["ask"]: each for each in map(json.loads, lines)}
 
 
@@ -189,7 +189,9 @@ def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store)
             *surface.metrics(api.client.get("/metrics").text),
             *surface.recorder_metrics(),
         }
-    promised = {line for each in RELEASES for line in (HERE / each / "surface.txt").read_text().splitlines()}
+    promised = {
+        line for each in RELEASES for line in (FOLDER / each / "surface.txt").read_text().splitlines()
+    }
     lost = sorted(line for line in promised - offered if not NEVER_SERVED.match(line))
     assert not lost, "\n".join(lost)
 
@@ -197,7 +199,7 @@ def test_no_released_command_flag_route_field_or_metric_is_removed(sqlite_store)
 @each_release
 def test_no_released_python_name_or_argument_is_removed(release):
     page = (REPO / "docs/reference/stability.md").read_text()
-    for name, then in json.loads((HERE / release / "python.json").read_text()).items():
+    for name, then in json.loads((FOLDER / release / "python.json").read_text()).items():
         with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
             now = surface.arguments(resolve_name(MOVED.get(name, name)))
         assert then is None or surface.still_takes(now, then), f"{name}({then}) is now ({now})"
@@ -205,7 +207,7 @@ def test_no_released_python_name_or_argument_is_removed(release):
 
 
 def test_no_released_remedy_kind_is_removed():
-    kinds = {kind for path in HERE.glob("*/remedies.txt") for kind in path.read_text().split()}
+    kinds = {kind for path in FOLDER.glob("*/remedies.txt") for kind in path.read_text().split()}
     assert {"addNodes", "delete", "raiseQuota"} < kinds
     source = "".join(surface.remedy_sources(REPO))
     assert sorted(kind for kind in kinds if f'"{kind}"' not in source) == []
@@ -296,7 +298,7 @@ def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release)
     assert_logs_intact(ganger, release)
     assert ganger("db", "upgrade").code == 0
     assert_logs_intact(ganger, release)
-    assert ganger("apply", "-n", "later", "-f", str(HERE / "inputs" / "racks.yaml")).code == 0
+    assert ganger("apply", "-n", "later", "-f", str(FOLDER / "inputs" / "racks.yaml")).code == 0
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
     assert (
         json.loads(ganger("why", "podgroup/later/train", "-o", "json").out)["attempt"]["scheduler"]
@@ -310,7 +312,7 @@ def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release)
 @each_release
 @pytest.mark.parametrize("name", ["export", "window", "redacted"])
 def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, name):
-    assert ganger("log", "import", str(HERE / release / f"{name}.jsonl.zst")).code == 0
+    assert ganger("log", "import", str(FOLDER / release / f"{name}.jsonl.zst")).code == 0
     assert (
         answers(release)[f"replay {name}.jsonl.zst -o json"]["json"]["headHash"] in ganger("log", "head").out
     )
@@ -319,14 +321,14 @@ def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, n
 
 @pytest.mark.parametrize("release", [each for each in RELEASES if each != "dd2e532"])
 def test_backup_of_earlier_release_restores_and_verifies(ganger, release):
-    assert ganger("db", "restore", str(HERE / release / "backup.zst")).code == 0
+    assert ganger("db", "restore", str(FOLDER / release / "backup.zst")).code == 0
     assert_logs_intact(ganger, release)
 
 
-@pytest.mark.parametrize("release", sorted(path.parent.name for path in HERE.glob("*/schedule.db.gz")))
+@pytest.mark.parametrize("release", sorted(path.parent.name for path in FOLDER.glob("*/schedule.db.gz")))
 def test_scheduler_log_of_earlier_release_replays_with_the_same_result(ganger, release):
-    Path("ganger.db").write_bytes(gzip.decompress((HERE / release / "schedule.db.gz").read_bytes()))
-    then = json.loads((HERE / release / "schedule.json").read_text())
+    Path("ganger.db").write_bytes(gzip.decompress((FOLDER / release / "schedule.db.gz").read_bytes()))
+    then = json.loads((FOLDER / release / "schedule.json").read_text())
     assert ganger("log", "verify").code == 0
     assert list(breaking_changes(then, json.loads(ganger("replay", "-o", "json").out))) == []
     with closing(open_store("ganger.db", create=False)) as store:
@@ -336,9 +338,9 @@ def test_scheduler_log_of_earlier_release_replays_with_the_same_result(ganger, r
 
 
 def test_export_in_first_log_format_imports_and_answers_why(ganger):
-    file = HERE / "85fcc4e" / "export.jsonl.zst"
+    file = FOLDER / "85fcc4e" / "export.jsonl.zst"
     assert ganger("log", "import", str(file)).code == 0
-    assert (HERE / "85fcc4e" / "head.txt").read_text().strip() in ganger("log", "head").out
+    assert (FOLDER / "85fcc4e" / "head.txt").read_text().strip() in ganger("log", "head").out
     assert ganger("log", "verify").code == 0
     assert json.loads(ganger("why", "podgroup/train", "-o", "json").out)["verdict"] == "Scheduled"
 
@@ -388,6 +390,6 @@ def test_every_cluster_of_an_old_store_can_be_exported_redacted(ganger, release)
 
 
 def test_release_fixture_script_references_only_existing_python_names() -> None:
-    names = re.findall(r'own\(\s*"([\w.]+:\w+)"', (HERE / "make.py").read_text())
+    names = re.findall(r'own\(\s*"([\w.]+:\w+)"', (TESTS / "support" / "releases" / "make.py").read_text())
     assert len(names) > 5
     assert all(resolve_name(f"ganger.{name}") for name in names)

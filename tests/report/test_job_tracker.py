@@ -30,7 +30,7 @@ from support.objects import devices
 from support.objects.build import node
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.objects.job_objects import batch_job, new_job, owned
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import FOREIGN, RECORDINGS, added, observed, read_changes
 from support.suite.rounds import rounds
@@ -198,7 +198,7 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
     )
 
 
-@pytest.mark.parametrize("path", sorted(TESTS.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
+@pytest.mark.parametrize("path", sorted(DATA.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
 def test_tracked_gpus_in_use_match_state_after_each_event_of_release_stores(tmp_path: Path, path: Path):
     (tmp_path / "log.db").write_bytes(lzma.decompress(path.read_bytes()))
     with closing(open_store(str(tmp_path / "log.db"), create=False)) as store:

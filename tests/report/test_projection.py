@@ -30,7 +30,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 from support.commands.forking import python
-from support.paths import REPO, TESTS
+from support.paths import DATA, REPO
 from support.suite.rounds import rounds
 
 
@@ -38,7 +38,7 @@ from support.suite.rounds import rounds
 def batches(tmp_path_factory):
     """The log of a scheduler on a real cluster: 452 events, with preemptions, lost nodes and a gap."""
     path = tmp_path_factory.mktemp("log") / "a.db"
-    path.write_bytes(lzma.decompress((TESTS / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
+    path.write_bytes(lzma.decompress((DATA / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
     with closing(open_store(str(path), create=False, read_only=True)) as store:
         by_time = groupby(events_of(EventLog(store, "default")), key=lambda event: event.at)
         return [

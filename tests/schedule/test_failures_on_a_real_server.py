@@ -12,9 +12,9 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
-from real_cluster.gateway import Gateway, Refusal
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
+from support.real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
+from support.real_cluster.gateway import Gateway, Refusal
 from tests.schedule.test_gpu_policy_on_a_real_server import (
     JOB_BACKOFF_S,
     RACK,
@@ -38,7 +38,7 @@ LOST_GPU = {
     "reason": "UnexpectedAdmissionError",
     "message": "Pod was rejected: Allocate failed due to nvml: GPU is lost, which is unexpected",
 }
-"""The status of the Pod in tests/saved_clusters/reports/kubelet-rejects."""
+"""The status of the Pod in tests/data/saved_clusters/reports/kubelet-rejects."""
 REFUSES_DRY_RUNS, REFUSES_BINDINGS = "refuses-dry-runs", "refuses-bindings"
 """An admission policy refuses all bindings to the first node, and all but dry runs to the second node."""
 

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 import pytest
 
 from ganger.testing.manifests import Manifest, node, pod
-from real_cluster import large_gang
-from real_cluster.cluster import RealCluster, is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from support.commands.serving import GANGER
 from support.objects.leaders import RACK, Unit, group_of_set, job_of_set
+from support.real_cluster import large_gang
+from support.real_cluster.cluster import RealCluster, is_unschedulable, node_of, shared_cluster
 
 pytestmark = needs_assets
 

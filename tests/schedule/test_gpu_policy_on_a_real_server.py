@@ -11,8 +11,9 @@ from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.at_rest import open_log, unsettled
-from real_cluster.cluster import (
+from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
+from support.real_cluster.at_rest import open_log, unsettled
+from support.real_cluster.cluster import (
     RealCluster,
     condition_of,
     gang_labels,
@@ -21,7 +22,6 @@ from real_cluster.cluster import (
     node_of,
     shared_cluster,
 )
-from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 
 pytestmark = needs_assets
 

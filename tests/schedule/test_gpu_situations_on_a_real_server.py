@@ -10,9 +10,9 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import gang_labels, is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices
+from support.real_cluster.cluster import gang_labels, is_unschedulable, node_of, shared_cluster
 from tests.schedule.test_gangs_of_kueue import KUEUE
 from tests.schedule.test_gpu_policy_on_a_real_server import (
     PREFERRED,

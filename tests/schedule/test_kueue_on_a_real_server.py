@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from support.real_cluster.cluster import node_of, shared_cluster
 from tests.schedule.test_gangs_of_kueue import KUEUE, QUEUED, in_group, workload
 from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD
 

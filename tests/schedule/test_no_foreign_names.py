@@ -12,9 +12,9 @@ from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from real_cluster.cluster import gang_labels, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices, volumes
+from support.real_cluster.cluster import gang_labels, shared_cluster
 
 HOST = "kubernetes.io/hostname"
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zzteam"}}

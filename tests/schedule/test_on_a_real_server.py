@@ -10,16 +10,18 @@ import pytest
 
 from ganger.simulate.scenarios import Scenario, find_scenarios
 from ganger.testing.manifests import node, pod
-from real_cluster import two_jobs
-from real_cluster.at_rest import open_log
-from real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, shared_cluster
-from real_cluster.labelled import LabelledRun, obstacles
 from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
 from support.commands.serving import GANGER
-from support.paths import TESTS
+from support.paths import DATA
+from support.real_cluster import two_jobs
+from support.real_cluster.at_rest import open_log
+from support.real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, shared_cluster
+from support.real_cluster.labelled import LabelledRun, obstacles
 
 SCENARIOS = [
-    each for each in find_scenarios([TESTS / "cases", TESTS / "conformance"]) if not any(obstacles(each))
+    each
+    for each in find_scenarios([DATA / "scenarios" / "cases", DATA / "scenarios" / "conformance"])
+    if not any(obstacles(each))
 ]
 
 

@@ -13,9 +13,9 @@ from ganger.sources.api_server.errors import Unreachable
 from ganger.store.errors import StoreFull, StoreReadOnly
 from ganger.testing.manifests import node, pod
 from ganger.worker.peers import TTL_S
-from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.binding_api_server import BindingApiServer
 from support.api_servers.real_api_server import needs_assets, wait_until
+from support.real_cluster.cluster import node_of, shared_cluster
 from support.running.replicas import World
 from support.stores.leasing import current_lease
 

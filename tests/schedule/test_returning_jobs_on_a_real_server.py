@@ -8,8 +8,8 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.testing.manifests import priority_class
-from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from support.real_cluster.cluster import node_of, shared_cluster
 from tests.schedule.test_gpu_policy_on_a_real_server import World, job, nodes_of
 
 pytestmark = needs_assets

@@ -9,9 +9,9 @@ import pytest
 
 from ganger.domain.log.events import KindListed, NotWatched, PodAdded, PodAssumed
 from ganger.testing.manifests import node, pod
-from real_cluster.at_rest import open_log
-from real_cluster.cluster import RealCluster, node_of, paused, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from support.real_cluster.at_rest import open_log
+from support.real_cluster.cluster import RealCluster, node_of, paused, shared_cluster
 
 pytestmark = needs_assets
 

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets
+from support.real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.stores.restoring import backed_up
 
 

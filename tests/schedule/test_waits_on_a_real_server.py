@@ -10,8 +10,8 @@ from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import RealCluster, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from support.real_cluster.cluster import RealCluster, shared_cluster
 from tests.schedule.test_gpu_policy_on_a_real_server import World, job, name_of
 from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD
 

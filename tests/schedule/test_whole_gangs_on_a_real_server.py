@@ -8,7 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from ganger.testing.manifests import Manifest, node, pod
-from real_cluster.cluster import (
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.commands.serving import GANGER
+from support.real_cluster.cluster import (
     RealCluster,
     condition_of,
     gang_labels,
@@ -17,8 +19,6 @@ from real_cluster.cluster import (
     node_of,
     shared_cluster,
 )
-from support.api_servers.real_api_server import needs_assets, wait_until
-from support.commands.serving import GANGER
 
 pytestmark = needs_assets
 

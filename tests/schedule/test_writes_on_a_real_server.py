@@ -7,10 +7,10 @@ from itertools import pairwise
 import pytest
 
 from ganger.testing.manifests import node, pod, priority_class
-from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
-from real_cluster.gateway import Refusal
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.serving import GANGER
+from support.real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
+from support.real_cluster.gateway import Refusal
 
 pytestmark = needs_assets
 

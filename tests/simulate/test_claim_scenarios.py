@@ -13,12 +13,12 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
-from support.paths import TESTS
+from support.paths import SCENARIOS
 from support.suite.rounds import sample
 
 FILES = {
     path.stem if "random" in path.stem else f"{path.parent.name}/{path.stem}": path
-    for path in sorted((TESTS / "storage").rglob("*.yaml"))
+    for path in sorted((SCENARIOS / "storage").rglob("*.yaml"))
 }
 RANDOM = [name for name in FILES if "random" in name]
 

@@ -1,14 +1,12 @@
 """Slurm's log. The file is the output of a real Slurm 22.05 with two nodes of 8 stand-in GPUs."""
 
-from pathlib import Path
-
 import pytest
 
 from ganger.simulate.sacct import SACCT_COMMAND
 from ganger.simulate.traces import GPU, BadTrace, read_trace
-from support.paths import REPO
+from support.paths import DATA, REPO
 
-REAL = Path(__file__).with_name("sacct-22.05.txt")
+REAL = DATA / "sacct-22.05.txt"
 
 
 def read(folder, text):

@@ -7,13 +7,13 @@ import pytest
 
 from ganger.simulate.scenarios import find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
-from support.paths import TESTS
+from support.paths import SCENARIOS
 
-FOLDERS = (TESTS / "cases", TESTS / "conformance", TESTS / "histories")
+FOLDERS = (SCENARIOS / "cases", SCENARIOS / "conformance", SCENARIOS / "histories")
 
 
 def _path(scenario: Path) -> str:
-    return scenario.relative_to(TESTS).as_posix()
+    return scenario.relative_to(SCENARIOS).as_posix()
 
 
 FILES = [path for folder in FOLDERS for path in sorted(folder.rglob("*.yaml"))]

@@ -21,7 +21,7 @@ from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.objects.build import Manifest
 from support.objects.saved import saved_clusters
-from support.paths import TESTS
+from support.paths import DATA
 from support.running.observed import FOREIGN, NATIVE, as_listed, read_changes
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import sample
@@ -96,7 +96,7 @@ def test_trimmed_dump_taken_mid_recording_yields_same_events_as_full_objects(
 
 def test_dump_drops_unread_fields_with_secrets_from_every_kind(tmp_path: Path) -> None:
     of_kind = {(each["apiVersion"], each["kind"]): each for objects in CLUSTERS.values() for each in objects}
-    claims = yaml.safe_load_all((TESTS / "support" / "objects" / "claim_kinds.yaml").read_text())
+    claims = yaml.safe_load_all((DATA / "admission" / "claim_kinds.yaml").read_text())
     objects = deepcopy([*of_kind.values(), *claims])
     plant_secrets(objects)
     _, dump = save(tmp_path, objects)

@@ -32,10 +32,9 @@ from ganger.store.leases import acquire
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked, python
+from support.paths import PROGRAMS
 from support.stores.drafts import any_drafts, draft, drafts
 from support.suite.rounds import rounds
-
-TESTS = Path(__file__).resolve().parents[1]
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
@@ -129,9 +128,7 @@ def test_backup_during_concurrent_writes_is_a_consistent_prefix(
     location: str, store: Store, other: Store
 ) -> None:
     """A backup is a prefix of what another process appends as fast as it can, and does not hold it up."""
-    writer = Forked(
-        [str(TESTS / "crash" / "acknowledging.py"), location, "busy"], stdout=subprocess.PIPE, text=True
-    )
+    writer = Forked([str(PROGRAMS / "acknowledging.py"), location, "busy"], stdout=subprocess.PIPE, text=True)
     assert writer.stdout is not None
     try:
         before = [int(writer.stdout.readline()) for _ in range(100)][-1]

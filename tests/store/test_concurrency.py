@@ -2,7 +2,6 @@
 
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
@@ -11,16 +10,16 @@ from ganger.domain.log.envelope import decode_line
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from support.commands.forking import Forked
+from support.paths import PROGRAMS
 from support.stores.drafts import draft
 
-HERE = Path(__file__).resolve().parent
 BATCHES = 20
 
 
 @pytest.mark.sampled(every=2)
 def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
-    command = [str(HERE / "appending.py"), location, log.stream]
+    command = [str(PROGRAMS / "appending.py"), location, log.stream]
     processes = [
         Forked([*command, name, str(BATCHES)], stdout=subprocess.PIPE, text=True) for name in ("one", "two")
     ]

@@ -8,9 +8,9 @@ import os
 from random import Random
 
 from ganger.testing.manifests import GPU, node
-from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.cli_world import Ganger
+from support.real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 
 pytestmark = needs_assets
 

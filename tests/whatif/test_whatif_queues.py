@@ -7,9 +7,9 @@ from copy import deepcopy
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 
-NAMED = TESTS / "saved_clusters" / "quota" / "named"
+NAMED = DATA / "saved_clusters" / "quota" / "named"
 GPU, QUEUE = "nvidia.com/gpu", "kueue.x-k8s.io/queue-name"
 
 

@@ -16,11 +16,11 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from support.paths import TESTS
+from support.paths import SCENARIOS
 from support.suite.rounds import sample
 
 PARTS = ("gang", "lifecycle", "cpg", "tas", "cpg-tas", "preemption")
-FOLDERS = (TESTS / "cases", *(TESTS / "conformance" / part for part in PARTS))
+FOLDERS = (SCENARIOS / "cases", *(SCENARIOS / "conformance" / part for part in PARTS))
 FILES = sorted(path for folder in FOLDERS for path in folder.rglob("*.yaml"))
 
 
@@ -75,7 +75,9 @@ def chose_best_node(look: NodeOverview) -> bool:
     return look.by == "nomination" or (look.chosen.node, look.chosen.total) == (first, best)
 
 
-@pytest.mark.parametrize("path", sample(FILES, every=56), ids=lambda path: path.relative_to(TESTS).as_posix())
+@pytest.mark.parametrize(
+    "path", sample(FILES, every=56), ids=lambda path: path.relative_to(SCENARIOS).as_posix()
+)
 def test_why_agrees_with_conditions_for_every_object_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     run_scenario(store, scenario, scenario.name)

@@ -8,7 +8,7 @@ import re
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import REPORTS, report
 
 MESSAGE = "the flux capacitor of this object is cold"
@@ -16,7 +16,7 @@ SAMPLE = 20
 
 
 def saved_cases():
-    for path in sorted((TESTS / "saved_clusters").glob("*/cases.json.gz")):
+    for path in sorted((DATA / "saved_clusters").glob("*/cases.json.gz")):
         for name, case in json.loads(gzip.decompress(path.read_bytes())).items():
             if "ask" in case:
                 yield f"{path.parent.name}/{name}", case["ask"], case.get("dump") or {"items": case["items"]}
@@ -138,7 +138,7 @@ def test_huge_warning_is_truncated_and_stripped_of_escape_codes(why, more):
 
 def test_explicit_scheduler_message_is_shown_instead_of_cannot_tell(why):
     dump = json.loads(
-        gzip.decompress((TESTS / "saved_clusters/gangs/kai-topology-missing.json.gz").read_bytes())
+        gzip.decompress((DATA / "saved_clusters/gangs/kai-topology-missing.json.gz").read_bytes())
     )
 
     text = why(["job/train"], dump)

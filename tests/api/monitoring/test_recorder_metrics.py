@@ -23,7 +23,7 @@ from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.why.checks.outlook import Outlook
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.paths import REPO
+from support.paths import DATA, REPO
 from support.questions.asking import case_of, report
 from support.stores.empty_store import open_new_store
 
@@ -192,7 +192,7 @@ def test_outlook_label_values_in_queries_match_the_outlook_enum() -> None:
 def test_alert_rules_pass_their_promtool_test_cases() -> None:
     if (promtool := shutil.which("promtool")) is None:
         pytest.skip("promtool is not installed")
-    cases = Path(__file__).with_name("alert_cases.yaml")
+    cases = DATA / "alert_cases.yaml"
     done = subprocess.run([promtool, "test", "rules", cases], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 

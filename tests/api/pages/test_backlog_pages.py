@@ -22,12 +22,12 @@ from ganger.store.files.importing import import_log
 from ganger.why.waiting.overview import CheckTimeLimit
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
-from support.paths import TESTS
+from support.paths import DATA
 from support.running.api_world import GANGER_V1, Api
 from support.running.observed import added, as_listed, observed
 from support.running.tokens import bearer, require_tokens
 
-SAVED = TESTS / "saved_clusters"
+SAVED = DATA / "saved_clusters"
 TRAIN = "/ui/namespaces/n04/jobs/train"
 COPIES = 6
 

@@ -1,6 +1,5 @@
 """Admission of volumes, devices, and the claims for them."""
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,8 +8,9 @@ import yaml
 from ganger.domain.errors import Invalid
 from support.objects.claim_kinds import example, examples
 from support.objects.worlds import Manifest, Objects
+from support.paths import DATA
 
-ROWS = yaml.safe_load(Path(__file__).with_name("claim_faults.yaml").read_text())
+ROWS = yaml.safe_load((DATA / "admission" / "claim_faults.yaml").read_text())
 CLAIM = "PersistentVolumeClaim"
 
 

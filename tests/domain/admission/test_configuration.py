@@ -1,7 +1,6 @@
 """A KubeSchedulerConfiguration is followed, or refused by name; what is shown is read as the same."""
 
 from fractions import Fraction
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -26,10 +25,11 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.testing.profiles import profiles
+from support.paths import DATA
 
 Manifest = dict[str, Any]
 
-ROWS = (Path(__file__).parent / "configuration_faults.yaml").read_text()
+ROWS = (DATA / "admission" / "configuration_faults.yaml").read_text()
 HEAD = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n"
 
 

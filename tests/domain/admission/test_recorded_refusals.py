@@ -6,7 +6,6 @@ something else on purpose, `OURS` has it, with the reason beside it.
 
 import json
 from decimal import Decimal
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -23,8 +22,9 @@ from support.objects.worlds import (
     a_pod_asking,
     a_workload,
 )
+from support.paths import DATA
 
-RECORDED = json.loads((Path(__file__).parent / "recorded-1.37.2.json").read_text())
+RECORDED = json.loads((DATA / "admission" / "recorded-1.37.2.json").read_text())
 CODES = {
     "BadRequest": 400,
     "Forbidden": 403,

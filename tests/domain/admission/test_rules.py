@@ -3,7 +3,6 @@
 The rows of refusals are in `faults.yaml`. Texts are those of Kubernetes 1.37's validation.
 """
 
-from pathlib import Path
 from string import Template
 from typing import Any
 
@@ -14,8 +13,9 @@ from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.kinds import POD
 from support.objects.worlds import Manifest, Objects, a_class, a_group, a_pod, a_pod_asking, a_workload
+from support.paths import DATA
 
-ROWS = (Path(__file__).parent / "faults.yaml").read_text()
+ROWS = (DATA / "admission" / "faults.yaml").read_text()
 LONG_TEXTS = {
     "KEY": names.qualified_name_errors("!")[0],
     "LABEL": names.NOT_A_LABEL,

@@ -2,14 +2,14 @@
 
 import gzip
 import json
-from pathlib import Path
 
 from ganger.domain.devices.allocator import AllocationError
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from support.objects.devices import Manifest, allocated, device_objects, search
+from support.paths import SCENARIOS
 
-RECORDED = Path(__file__).parents[2] / "storage" / "recorded" / "allocations.jsonl.gz"
+RECORDED = SCENARIOS / "storage" / "recorded" / "allocations.jsonl.gz"
 KINDS = {"classes": "DeviceClass", "slices": "ResourceSlice", "claims": "ResourceClaim"}
 
 

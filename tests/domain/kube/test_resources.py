@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.kube.resources import DEFAULT_SCORED_REQUESTS, effective_requests, parse_amounts
-from reference.amounts import requested, requested_when_scored
 from support.objects.clusters import Manifest, pods
+from support.reference.amounts import requested, requested_when_scored
 
 
 def main(**requests: Any) -> Manifest:

@@ -6,10 +6,10 @@ from hypothesis import strategies as st
 from ganger.domain.kube.profile import DEFAULT_PROFILE, CurvePoint, Profile, ScoredResource, Weights
 from ganger.domain.nodes.score import Scores, score_by_usage, score_by_usage_at, score_nodes
 from ganger.testing.profiles import profiles
-from reference.scores import by_strategy, image_locality
 from support.comparing.placing import hosts_of
 from support.objects.build import node, pod
 from support.objects.clusters import HOST, ZONE, Cluster, Manifest, clusters
+from support.reference.scores import by_strategy, image_locality
 
 
 def scores_of(

@@ -2,16 +2,16 @@
 
 import gzip
 import json
-from pathlib import Path
 
 import pytest
 
 from ganger.domain.quota.admission import predict_admission
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.workloads.queues.kueue.reading import quota_objects
+from support.paths import DATA
 from support.questions.asking import case_of
 
-RECORDED = json.loads(gzip.decompress(Path(__file__).with_name("recorded_decisions.json.gz").read_bytes()))
+RECORDED = json.loads(gzip.decompress((DATA / "kueue_decisions.json.gz").read_bytes()))
 # The victims queued again before Kueue retried their preemptor, and took the quota back: a race.
 VICTIMS_CAME_FIRST = {"random-084"}
 

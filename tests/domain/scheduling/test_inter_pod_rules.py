@@ -15,10 +15,6 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.score import score_nodes
 from ganger.testing.profiles import profiles
-from reference.filters import OTHER_NODE, Refusal, pinned_nodes
-from reference.placed_pods import score_inter_pod_affinity
-from reference.trials import place as place_all_by_the_rules
-from reference.trials import refuse_among
 from support.comparing.placing import (
     check_filters,
     check_scores,
@@ -27,6 +23,10 @@ from support.comparing.placing import (
     place_one_by_one,
 )
 from support.objects.clusters import LIVING, NAMES, NEIGHBOURS, Cluster, Manifest, crowded_clusters, pod_peer
+from support.reference.filters import OTHER_NODE, Refusal, pinned_nodes
+from support.reference.placed_pods import score_inter_pod_affinity
+from support.reference.trials import place as place_all_by_the_rules
+from support.reference.trials import refuse_among
 
 MANY = settings(max_examples=4 * settings().max_examples)
 

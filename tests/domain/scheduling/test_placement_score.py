@@ -16,10 +16,10 @@ from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.placement_score import best_domain, domain_utilization
 from ganger.testing.profiles import profiles
-from reference.placements import most_allocated_score
 from support.comparing.placing import hosts_of
 from support.objects.build import GPU, Manifest, node, pod
 from support.objects.clusters import ZONE, Cluster, clusters
+from support.reference.placements import most_allocated_score
 
 
 def taken_by(usage: NodeUsage, pods: Sequence[Manifest]) -> AmountArray:

@@ -1,7 +1,7 @@
 """Audit logs beside watches of the same clusters: what they say must be the same, at every moment.
 
-The recordings are of a real Kubernetes 1.37.2 (`tests/recordings/clusters`). What a cloud's log leaves out is
-named here, and nothing else may differ.
+The recordings are of a real Kubernetes 1.37.2 (`tests/data/recordings/clusters`). What a cloud's log leaves
+out is named here, and nothing else may differ.
 """
 
 from bisect import bisect_left
@@ -34,9 +34,9 @@ from ganger.store.engine import Store
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.paths import TESTS
+from support.paths import DATA
 
-FOLDER = TESTS / "recordings" / "clusters" / "audit"
+FOLDER = DATA / "recordings" / "clusters" / "audit"
 LOGS = sorted(FOLDER.glob("*/*.audit.jsonl"))
 CLOUDS = sorted((FOLDER / "clouds").iterdir())
 GKE = [path for path in CLOUDS if path.name.startswith("gke-")]

@@ -1,6 +1,6 @@
 """An API server that plays recorded exchanges byte by byte, and its kubeconfig.
 
-`tests/sources/http/` has the recordings: one exchange a file, in the order of its bytes, each piece of a
+`tests/data/http/` has the recordings: one exchange a file, in the order of its bytes, each piece of a
 chunked answer in its own chunk. They are played without their pauses.
 """
 
@@ -23,9 +23,9 @@ import yaml
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.api_server.lists import Collection
-from support.paths import TESTS
+from support.paths import DATA
 
-RECORDINGS = TESTS / "sources" / "http"
+RECORDINGS = DATA / "http"
 
 
 class Reply(NamedTuple):

@@ -13,14 +13,14 @@ from ganger.domain.state import objects
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from reference.amounts import offered, requested
-from reference.cycle import WAITING, Outcome
-from reference.model import INITIALLY, Attempt, Condition, Model
-from reference.tree import ERROR, SUCCESS, UNSCHEDULABLE
-from reference.trials import is_deleting
 from support.comparing.decision_invariants import check_minimums, check_preemption_helps
 from support.objects.build import VIRTUAL_START_US, Manifest
 from support.objects.memory_clusters import MemoryCluster
+from support.reference.amounts import offered, requested
+from support.reference.cycle import WAITING, Outcome
+from support.reference.model import INITIALLY, Attempt, Condition, Model
+from support.reference.tree import ERROR, SUCCESS, UNSCHEDULABLE
+from support.reference.trials import is_deleting
 
 VERDICTS = {
     SUCCESS: "scheduled",

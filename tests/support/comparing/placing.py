@@ -6,12 +6,12 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible_nodes, fits_on_node, run_filters
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.score import score_nodes
-from reference import filters as reference
-from reference import placed_pods
-from reference import scores as reference_scores
-from reference.filters import Host
-from reference.trials import refuse_among
 from support.objects.clusters import Cluster
+from support.reference import filters as reference
+from support.reference import placed_pods
+from support.reference import scores as reference_scores
+from support.reference.filters import Host
+from support.reference.trials import refuse_among
 
 
 def place_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:

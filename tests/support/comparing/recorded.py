@@ -27,9 +27,9 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.object_views import as_api_object
 from support.comparing.recorded_changes import Observation, RecordedChange, facts_in, import_changes
-from support.paths import TESTS
+from support.paths import DATA
 
-FOLDER = TESTS / "recordings"
+FOLDER = DATA / "recordings"
 
 Manifest = Mapping[str, Any]
 

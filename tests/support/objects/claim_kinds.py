@@ -2,12 +2,13 @@
 
 from collections.abc import Mapping
 from copy import deepcopy
-from pathlib import Path
 from typing import Any
 
 import yaml
 
-FILE = Path(__file__).with_suffix(".yaml")
+from support.paths import DATA
+
+FILE = DATA / "admission" / "claim_kinds.yaml"
 _BY_KIND: dict[str, dict[str, Any]] = {each["kind"]: each for each in yaml.safe_load_all(FILE.read_text())}
 
 

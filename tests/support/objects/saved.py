@@ -5,9 +5,9 @@ import json
 from collections.abc import Iterator
 
 from support.objects.build import Manifest
-from support.paths import TESTS
+from support.paths import DATA
 
-SAVED = TESTS / "saved_clusters"
+SAVED = DATA / "saved_clusters"
 
 
 def saved_clusters() -> Iterator[tuple[str, list[Manifest]]]:

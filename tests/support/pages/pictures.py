@@ -8,7 +8,7 @@ from examples import demo
 from ganger.cli.main import run
 from support.commands.serving import serving
 from support.pages.browser import browser
-from support.paths import REPO, TESTS
+from support.paths import DATA, REPO
 
 FOLDER = REPO / "docs" / "pictures"
 MOMENT = "at=2026-01-19T00:00:00Z"
@@ -16,7 +16,7 @@ GANG = f"/ui/namespaces/default/podgroups/kalos-192?{MOMENT}"
 DESK, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
 TALL = {"width": 1280, "height": 1000}
 
-DAY = TESTS / "saved_clusters" / "day" / "reclaim.jsonl.zst"
+DAY = DATA / "saved_clusters" / "day" / "reclaim.jsonl.zst"
 BUSY = "at=2026-12-26T16:51:40Z"
 
 PICTURES = {

@@ -20,11 +20,11 @@ from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
-from support.paths import TESTS
+from support.paths import DATA
 from support.running.observed import added, observed
 
-REPORTS = TESTS / "saved_clusters" / "reports"
-NAMED = TESTS / "saved_clusters" / "quota" / "named"
+REPORTS = DATA / "saved_clusters" / "reports"
+NAMED = DATA / "saved_clusters" / "quota" / "named"
 
 
 def report(name: str) -> list[Manifest]:

@@ -12,10 +12,10 @@ from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.paths import TESTS
+from support.paths import DATA
 from support.stores.empty_store import open_new_store
 
-RECORDINGS = TESTS / "recordings"
+RECORDINGS = DATA / "recordings"
 NATIVE = sorted([*RECORDINGS.glob("*.jsonl"), *RECORDINGS.glob("generic-workload/*")])
 FOREIGN = RECORDINGS / "clusters" / "foreign"
 

@@ -1,10 +1,10 @@
 """A failing cluster under a script: a test breaks the nodes and submits the Jobs itself."""
 
-from failing_cluster.cluster import FailingCluster
-from failing_cluster.jobs import Job
-from failing_cluster.objects import DAY
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
+from support.failing_cluster.cluster import FailingCluster
+from support.failing_cluster.jobs import Job
+from support.failing_cluster.objects import DAY
 
 
 class StagedFailures(FailingCluster):

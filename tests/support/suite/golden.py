@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from support.paths import TESTS
+from support.paths import DATA
 
 GoldenBlock = Callable[[Path, str, str], None]
 
-FOLDER = TESTS / "golden_text"
+FOLDER = DATA / "golden_text"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

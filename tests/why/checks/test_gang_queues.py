@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import proportion_shares
 from ganger.why.quota.gang_queues import kai_queues, volcano_queues
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 
 TRAIN, GPU = "PodGroup/default/train", "nvidia.com/gpu"
@@ -15,7 +15,7 @@ VOLCANO, KAI = "scheduling.volcano.sh/v1beta1", "scheduling.run.ai/v2"
 
 
 def saved(name, without=""):
-    items = json.loads((TESTS / "saved_clusters" / "gangs" / f"{name}.json").read_text())["items"]
+    items = json.loads((DATA / "saved_clusters" / "gangs" / f"{name}.json").read_text())["items"]
     return [each for each in items if each["kind"] != without]
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, codes
 from support.running.observed import added
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "operators" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "operators" / "cases.json.gz").read_bytes()))
 TOLD = {
     "aborted": ("controller.suspended", "vcctl job resume -N train -n default"),
     "deadline": ("startup.configMissing", "its deadline is over"),

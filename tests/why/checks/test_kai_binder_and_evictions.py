@@ -15,7 +15,7 @@ from ganger.why.answer.headline import agreement_text_by_quote, warnings_not_yet
 from ganger.why.checks.runner import findings_of
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 
 TRAIN = "Job/default/train"
@@ -23,7 +23,7 @@ LONG_AGO = "2026-01-01T00:00:00Z"
 
 
 def saved(name):
-    return json.loads(gzip.decompress((TESTS / "saved_clusters/binder/cases.json.gz").read_bytes()))[name]
+    return json.loads(gzip.decompress((DATA / "saved_clusters/binder/cases.json.gz").read_bytes()))[name]
 
 
 def of_kind(objects, kind):

@@ -9,7 +9,7 @@ import pytest
 from ganger.domain.quota.gang_queues import GangQueue
 from ganger.domain.quota.kai import divide_among_siblings
 from ganger.why.quota.gang_queues import kai_queues
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 
 TRAIN = "Job/default/train"
@@ -17,7 +17,7 @@ TRAIN = "Job/default/train"
 
 def saved(name, **specs):
     """With other fields in the specs of Queues. `gpu` is merged into their figures for GPUs."""
-    path = TESTS / "saved_clusters" / "gangs" / f"kai-{name}.json.gz"
+    path = DATA / "saved_clusters" / "gangs" / f"kai-{name}.json.gz"
     items = json.loads(gzip.decompress(path.read_bytes()))["items"]
     for queue in (each for each in items if each["kind"] == "Queue"):
         spec = dict(specs.get(queue["metadata"]["name"], {}))

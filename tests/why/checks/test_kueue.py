@@ -10,11 +10,11 @@ from ganger.why.case.warnings import current_warnings
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
 from support.objects.job_objects import batch_job, pod
-from support.paths import REPO, TESTS
+from support.paths import DATA, REPO
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import spec_of
 
-NAMED = TESTS / "saved_clusters" / "quota" / "named"
+NAMED = DATA / "saved_clusters" / "quota" / "named"
 NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
 
 

@@ -3,13 +3,13 @@
 import pytest
 from msgspec.structs import replace
 
-from failing_cluster.kubelets import Fault
 from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.findings.phrase import Ref
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
+from support.failing_cluster.kubelets import Fault
 from support.questions.asking import answer
 from support.running.observed import added, observed
 from support.running.staged_failures import StagedFailures

@@ -10,12 +10,12 @@ from ganger.domain.findings.phrase import Ref
 from ganger.why.answer.headline import describe_job_state, secondary_findings
 from ganger.why.question import why_job
 from support.objects.build import node, pod
-from support.paths import REPO, TESTS
+from support.paths import DATA, REPO
 from support.questions.asking import answer, codes, report
 from support.running.observed import added, observed, refused
 
 EXAMPLES = REPO / "examples" / "clusters"
-GANGS = TESTS / "saved_clusters" / "gangs"
+GANGS = DATA / "saved_clusters" / "gangs"
 LLM, TRAIN = "PodGroup/default/llm", "Job/default/train"
 
 

@@ -6,14 +6,14 @@ import json
 import pytest
 
 from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, SLICE_LAYERS
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, codes
 
 FIT, TRAIN = "Job/lab/fit", "Job/default/train"
 
 
 def saved(name):
-    cases = gzip.decompress((TESTS / "saved_clusters" / "queues" / "cases.json.gz").read_bytes())
+    cases = gzip.decompress((DATA / "saved_clusters" / "queues" / "cases.json.gz").read_bytes())
     return json.loads(cases)[name]["items"]
 
 

@@ -2,9 +2,6 @@
 
 import pytest
 
-from failing_cluster.kubelets import Fault
-from failing_cluster.objects import DAY, HOUR
-from failing_cluster.run import Run
 from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
 from ganger.domain.describing.setbacks import describe_rejection_or_pause
@@ -20,6 +17,9 @@ from ganger.testing.manifests import group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why, why_job
+from support.failing_cluster.kubelets import Fault
+from support.failing_cluster.objects import DAY, HOUR
+from support.failing_cluster.run import Run
 from support.objects.build import VIRTUAL_START_US
 from support.objects.devices import gpus, pool, resource
 from support.objects.gpu_cluster import GpuCluster, job, nodes

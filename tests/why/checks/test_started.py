@@ -13,12 +13,12 @@ from ganger.why.question import why_job
 from ganger.why.waiting.by_cause import JobsByCause
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod, subject
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import thing
 from support.running.observed import added, observed
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "kubelet" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "kubelet" / "cases.json.gz").read_bytes()))
 UNDER_WAY = {
     "bound-no-status": ("startup.noWord", "104s"),
     "container-creating": ("startup.creating", "112s"),

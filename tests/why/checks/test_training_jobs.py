@@ -6,9 +6,9 @@ import json
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "training" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "training" / "cases.json.gz").read_bytes()))
 TOLD = {
     "mpi-launcher-too-large": (1, "5 GiB ephemeral-storage", "lower replicas"),
     "pytorch-too-large": (1, "from 5 to 3, and submit it again (tested)", "kubectl patch"),

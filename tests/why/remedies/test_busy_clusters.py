@@ -23,7 +23,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import answer
 from support.questions.remedies import starts_after
 from support.running.binding_world import BindingWorld
@@ -31,7 +31,7 @@ from support.running.live_cluster import Live
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import sample
 
-DAY = TESTS / "saved_clusters" / "day"
+DAY = DATA / "saved_clusters" / "day"
 
 
 def harmless(told):

@@ -7,10 +7,10 @@ import json
 import os
 from copy import deepcopy
 
-from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
+from support.real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 
 pytestmark = needs_assets
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from real_cluster.cluster import gang_labels
 from support.questions.asking import answer
 from support.questions.creating import job, spec_of, thing
+from support.real_cluster.cluster import gang_labels
 
 GPU = "nvidia.com/gpu"
 SPEC = spec_of({GPU: "1"}, {GPU: "1"})

@@ -6,9 +6,9 @@ import json
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "additions" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "additions" / "cases.json.gz").read_bytes()))
 TOLD = {
     "jobset-exclusive-other": ("each rack is taken: by Pod other-", ["delete jobset.jobset.x-k8s.io other"]),
     "jobset-exclusive-no-label": ("no node has the label rack", ["label node n0 rack="]),

@@ -14,14 +14,14 @@ from ganger.store.log import EventLog
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.build import node, pod
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import REPORTS, answer, case_of, named_case, report
 from support.questions.creating import thing
 from support.running.binding_world import BindingWorld
 from support.running.observed import refused
 from support.suite.rounds import rounds, sample
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
 SAVED = {
     **{name: lambda each=each: each["items"] for name, each in CASES.items()},
     **{each.name: lambda each=each: report(each.name) for each in sorted(REPORTS.glob("*/"))},

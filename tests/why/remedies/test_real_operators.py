@@ -6,9 +6,9 @@ import json
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.paths import TESTS
+from support.paths import DATA
 
-CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """Selectors against the answers of k8s.io/dynamic-resource-allocation/cel 0.37.2."""
 
 import json
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -9,8 +8,9 @@ import pytest
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import DeviceView, device_view
+from support.paths import DATA
 
-TABLE = json.loads(Path(__file__).with_name("cases.json").read_text())
+TABLE = json.loads((DATA / "cel" / "cases.json").read_text())
 VIEWS = [device_view(device["driver"], device) for device in TABLE["devices"]]
 
 
@@ -36,7 +36,7 @@ def test_each_cel_function_returns_the_result_recorded_from_kubernetes() -> None
     are left out.
     A row that looks up a key in `{"-": true}` shows a computed value in the text of its error.
     """
-    rows = map(json.loads, Path(__file__).with_name("functions.jsonl").read_text().splitlines())
+    rows = map(json.loads, (DATA / "cel" / "functions.jsonl").read_text().splitlines())
     expected = dict(rows)
     assert expected
     assert {expression: _answer(expression, VIEWS[0]) for expression in expected} == expected

@@ -8,10 +8,10 @@ import pytest
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
-from support.paths import TESTS
+from support.paths import DATA
 from support.questions.asking import case_of
 
-NAMED = TESTS / "saved_clusters" / "quota" / "named"
+NAMED = DATA / "saved_clusters" / "quota" / "named"
 GPU = "nvidia.com/gpu"
 
 

@@ -22,10 +22,10 @@ from ganger.replay.exporting.retention import prune
 from ganger.store.files.importing import import_log
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
-from support.paths import TESTS
+from support.paths import DATA
 from support.running.observed import added, observed
 
-REPORTS = sorted((TESTS / "saved_clusters" / "reports").glob("*/cluster.json*"))
+REPORTS = sorted((DATA / "saved_clusters" / "reports").glob("*/cluster.json*"))
 CONTAINER = {"name": "zzmain", "image": "zzrepo/zzimage:zztag", "env": [{"value": "hush"}], "args": ["hush"]}
 
 
@@ -210,7 +210,7 @@ def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, pa
     ],
 )
 def test_redaction_preserves_queue_findings_based_on_object_metadata(tmp_path, name, words):
-    cases = json.loads(gzip.decompress((TESTS / "saved_clusters" / "queues" / "cases.json.gz").read_bytes()))
+    cases = json.loads(gzip.decompress((DATA / "saved_clusters" / "queues" / "cases.json.gz").read_bytes()))
     with observed(tmp_path, added(*cases[name]["items"]), listed=True) as cluster:
         redacted = redacted_copy(cluster)
         told = [why_job(redacted, ref) for ref in all_jobs(redacted, redacted.state, None)]

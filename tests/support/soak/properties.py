@@ -1,0 +1,34 @@
+"""The Hypothesis properties get fresh examples. Each round runs a few files of tests with the next seed."""
+
+import os
+import re
+import subprocess
+import sys
+from itertools import cycle, islice
+
+from support.paths import REPO, TESTS
+from support.soak.harness import Harness
+
+_FILES_PER_ROUND = 12
+_PROPERTY = re.compile(r"@given\(|run_state_machine_as_test\(")
+
+
+def run(harness: Harness) -> None:
+    files = [path for path in sorted(TESTS.rglob("test_*.py")) if _PROPERTY.search(path.read_text())]
+    harness.random.shuffle(files)
+    next_files = cycle(str(path.relative_to(REPO)) for path in files)
+    for number in harness.rounds():
+        seed = f"--hypothesis-seed={harness.seed + number}"
+        command = [sys.executable, "-m", "pytest", "-q", "-m", "hypothesis", seed]
+        result = subprocess.run(
+            [*command, *islice(next_files, _FILES_PER_ROUND)],
+            cwd=REPO,
+            env=os.environ | {"HYPOTHESIS_PROFILE": "soak"},
+            stdout=subprocess.PIPE,
+            text=True,
+            check=False,
+        )
+        hint = f"To repeat a test: HYPOTHESIS_PROFILE=soak .venv/bin/pytest {seed} FILE::NAME"
+        harness.figures.check(result.returncode == 0, f"{result.stdout}{hint}")
+    tried = min(harness.figures.rounds * _FILES_PER_ROUND, len(files))
+    harness.figures.notes.append(f"{tried} of the {len(files)} files with properties were run")
