@@ -16,7 +16,6 @@ pytest_plugins = (
     "support.api_servers.shared_planes",
     "support.suite.golden",
     "support.suite.made_once",
-    "support.suite.processes",
     "support.stores.store_fixtures",
 )
 

@@ -13,7 +13,6 @@ from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
 from support.running.advising import Advising, refused
 from support.running.observed import FOREIGN, NATIVE, RECORDINGS, first_refusals, observed, read_changes
-from support.suite.rounds import sample
 
 ALL = sorted([*NATIVE, *FOREIGN.glob("*/*")])
 
@@ -30,9 +29,8 @@ def _first_refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
     ]
 
 
-@pytest.mark.parametrize(
-    "path", sample(ALL, every=21), ids=lambda path: path.relative_to(RECORDINGS).as_posix()
-)
+@pytest.mark.slow(one_in=21)
+@pytest.mark.parametrize("path", ALL, ids=lambda path: path.relative_to(RECORDINGS).as_posix())
 def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_path: Path) -> None:
     disagreements = []
     with observed(tmp_path, read_changes(path)) as cluster:

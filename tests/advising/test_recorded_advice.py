@@ -13,7 +13,6 @@ from ganger.simulate.scenarios import normalize_message, strip_composite_group_w
 from ganger.store.engine import Store
 from support.running.advising import Advising
 from support.running.observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, read_changes
-from support.suite.rounds import sample
 
 Rule = Callable[[FirstRefusal, str, Advising], bool]
 """Whether it explains why the text of the advice differs."""
@@ -59,7 +58,7 @@ def _recording_name(path: Path) -> str:
     return path.relative_to(RECORDINGS).with_suffix("").as_posix()
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize("path", NATIVE, ids=_recording_name)
 def test_advice_messages_match_recorded_kube_scheduler_messages(sqlite_store: Store, path: Path) -> None:
     record, changes, written = Advising(sqlite_store), read_changes(path), 0
@@ -82,7 +81,8 @@ def test_only_7_of_47_recorded_refusals_are_listed_as_differing() -> None:
     assert sum(len(OTHER_TEXTS.get(_recording_name(path), ())) for path in NATIVE) == 7
 
 
-@pytest.mark.parametrize("path", sample(sorted(FOREIGN.glob("*/*")), every=3), ids=_recording_name)
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=_recording_name)
 def test_advice_never_disagrees_with_recorded_third_party_schedulers(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)
     advice = record.write(read_changes(path))

@@ -12,7 +12,6 @@ from support.objects.build import group
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user
 from support.paths import SCENARIOS
 from support.running.api_world import Api
-from support.suite.rounds import sample
 
 STORAGE = SCENARIOS / "storage"
 SPREAD = """
@@ -22,7 +21,8 @@ SPREAD = """
 """.split()
 
 
-@pytest.mark.parametrize("scenario", sample(SPREAD, every=12))
+@pytest.mark.slow(one_in=12)
+@pytest.mark.parametrize("scenario", SPREAD)
 def test_why_map_page_and_cli_agree_with_state_after_a_claim_scenario(
     api: Api,
     sqlite_store: Store,

@@ -244,7 +244,7 @@ def test_unexpected_exception_returns_500_without_its_message(
     assert "secret" not in message
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("before", ["", "/clusters/default"])
 @pytest.mark.parametrize(
     ("path", "code"),

@@ -41,7 +41,7 @@ REQUESTS = [
 ]
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("method", "path", "request_"), REQUESTS)
 def test_fast_path_and_regular_routes_give_identical_responses(
     api: Api, method: str, path: str, request_: Any

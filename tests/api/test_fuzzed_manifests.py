@@ -103,7 +103,7 @@ def mutated_manifests(draw: st.DrawFn, whole: dict[str, Any]) -> dict[str, Any]:
     return manifest
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("path", WHOLE, ids=lambda path: path.rpartition("/")[2])
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(data=st.data())

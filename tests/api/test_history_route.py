@@ -69,7 +69,7 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     assert page["next"] is None
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(("view", "limit"), [("", 50), ("&view=story", 2)])
 @pytest.mark.parametrize("types", [(), ("GroupAttempted", "PodBound")])
 def test_history_pages_add_up_to_the_full_history_in_both_orders(waited, view, limit, types):

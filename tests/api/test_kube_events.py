@@ -29,7 +29,7 @@ def _pods(body: Any) -> str:
     return " ".join(item[about]["name"] for item in body["items"])
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("path", "query", "expected"),
     [
@@ -104,7 +104,7 @@ def test_hour_old_events_leave_the_list_but_can_be_selected_by_pod(told: Api) ->
     assert _pods(told.get(f"{EVENTS}?resourceVersion={position}&resourceVersionMatch=Exact")) == "a g-0 g-1"
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("method", "path", "answer"),
     [

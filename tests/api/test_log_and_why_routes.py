@@ -160,13 +160,13 @@ def test_every_ganger_route_rejects_an_unknown_query_parameter(api: Api) -> None
     assert api.refused("GET", f"{GANGER_V1}/queue?att=1")[2] == takes
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", ["podgroups", "PodGroup", "pg", "podgroups.scheduling.k8s.io"])
 def test_why_route_accepts_kubectl_aliases_of_a_kind(rejected: Api, kind: str) -> None:
     assert rejected.get(f"{GANGER_V1}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api) -> None:
     assert rejected.get(f"{GANG}/why?at=3")["verdict"] == "Gated"
     brief = rejected.get(f"{GANG}/why?level=0")
@@ -269,7 +269,7 @@ def test_state_route_matches_object_lists_queue_and_log_head(rejected: Api) -> N
     assert before["queue"] == api.get(f"{GANGER_V1}/queue?at=3")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [

@@ -27,7 +27,6 @@ def _urls(api: Api) -> list[str]:
     ]
 
 
-@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("known", [0, 1], ids=["from an empty log", "from the first event"])
 @pytest.mark.parametrize("observed", [True, False], ids=["recorded", "simulated"])
 @pytest.mark.slow

@@ -16,7 +16,6 @@ from support.paths import DATA
 from support.running.api_world import GANGER_V1
 from support.running.observed import added
 from support.running.tokens import bearer, require_tokens
-from support.suite.rounds import sample
 
 NAMED = DATA / "saved_clusters" / "quota" / "named"
 READER, ADMIN = bearer("ada"), bearer("root")
@@ -84,7 +83,8 @@ def test_quota_route_and_page_show_usage_borrowing_and_jobs_per_queue(api, tmp_p
     assert api.client.get(re.search(r'href="([^"]*/old)"', page)[1]).status_code == 200
 
 
-@pytest.mark.parametrize("case", sample(sorted(each.name for each in NAMED.iterdir()), every=4))
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("case", sorted(each.name for each in NAMED.iterdir()))
 def test_used_and_borrowed_quota_match_the_cluster_queue_status(api, tmp_path, case):
     objects = _objects(case)
     _load_changes(api, tmp_path, added(*objects))
@@ -219,7 +219,8 @@ WITH_OTHERS = [
 ]
 
 
-@pytest.mark.parametrize("case", sample(WITH_OTHERS, every=12))
+@pytest.mark.slow(one_in=12)
+@pytest.mark.parametrize("case", WITH_OTHERS)
 def test_tenant_gets_quota_numbers_and_causes_but_no_foreign_job_names(api, tmp_path, case):
     home, objects = _split_tenants(_objects(case))
     require_tokens(api, tmp_path, ada={"namespaces": [home]}, root={"namespaces": ["*"]})

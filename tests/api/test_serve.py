@@ -15,7 +15,7 @@ from support.objects.build import group, node, pod
 from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
     tmp_path: Path, location: str
 ) -> None:
@@ -91,7 +91,7 @@ def test_sigterm_right_after_startup_stops_the_server_with_exit_0(tmp_path: Path
             process.kill()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Path, number: int) -> None:
     with serving(tmp_path) as server:

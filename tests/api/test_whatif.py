@@ -79,7 +79,7 @@ def test_whatif_save_stores_the_fork_as_a_new_cluster_once(full: Api) -> None:
     assert full.refused("POST", f"{GANGER_V1}/whatif", json={"save": "try"})[0] == 409
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("question", "code", "told"),
     [

@@ -53,7 +53,6 @@ def refusal(folder: Path, *words: str) -> str:
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits address space")
 
 
-@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize(
     ("command", "pieces"),
     [

@@ -53,7 +53,7 @@ def plugin(cluster: ScriptedApiServer, capsys: pytest.CaptureFixture[str]) -> Pl
     return lambda line: Result(run(line.split(), KUBECTL_PLUGIN), *capsys.readouterr())
 
 
-@pytest.mark.sampled(every=10)
+@pytest.mark.slow(one_in=10)
 @pytest.mark.parametrize(
     ("flags", "header", "value"),
     [
@@ -135,7 +135,7 @@ def test_dump_command_repeats_connection_flags_but_hides_the_token(plugin: Plugi
     assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize(
     "form",
     [

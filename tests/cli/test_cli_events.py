@@ -101,7 +101,7 @@ def situation(folder: Path) -> Iterator[Callable[[Callable[[MemoryCluster], None
     memory_cluster.store.close()
 
 
-@pytest.mark.sampled(every=8)
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize(("what", "objects"), SITUATIONS)
 def test_events_conditions_and_describe_match_golden_files_per_situation(
     ganger: Ganger,

@@ -94,7 +94,7 @@ def test_readme_has_import_why_and_replay_commands_for_every_incident() -> None:
     assert list(CAUSES) == list(INCIDENTS)
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.usefixtures("copied")
 @pytest.mark.parametrize("name", INCIDENTS)
 def test_readme_commands_print_the_cause_of_each_incident(name: str, ganger: Ganger) -> None:

@@ -53,7 +53,7 @@ TABLES = [
 ]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("kinds", "options"), TABLES)
 def test_get_prints_golden_tables_of_pods_podgroups_and_nodes(
     memory_cluster: MemoryCluster,
@@ -79,7 +79,7 @@ def test_get_prints_golden_tables_of_other_kinds(
     golden(f"get-{kind}", ganger.out("get", kind, "--at", memory_cluster.position))
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "target", ["podgroup/big", "pod/big-0", "pod/held", "pod/trainer-0", "node/n1", "node/n2"]
 )
@@ -174,7 +174,7 @@ def test_get_without_matches_prints_no_resources_found_and_exits_0(
     assert ganger("get", *words) == (0, "", f"{text}\n")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "text"),
     [
@@ -253,7 +253,7 @@ def test_get_nodes_has_a_column_for_each_vendors_gpu_resource(folder: Any, gange
     assert row.split()[5:7] == ["0/2", "1/4"]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("letter", ["\x1b", "\x07", "\r", "\x7f", "\x9b"], ids=ascii)
 def test_output_escapes_terminal_control_characters(
     memory_cluster: MemoryCluster, ganger: Ganger, letter: str

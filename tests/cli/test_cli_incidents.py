@@ -115,7 +115,7 @@ def test_log_import_rejects_a_bad_file_with_line_and_reason(
     assert ganger("log", "head").code == 2
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "message"),
     [

@@ -28,7 +28,7 @@ def file(folder: Path) -> str:
     return str(path)
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("command", READING)
 @pytest.mark.parametrize(
     ("words", "noted"),
@@ -50,7 +50,7 @@ def test_commands_resolve_every_form_of_an_objects_name(
     assert ("llama is podgroup/research/llama\n" in told.err) is noted
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("command", READING)
 @pytest.mark.parametrize(
     ("words", "text"),

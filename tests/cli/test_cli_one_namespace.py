@@ -19,7 +19,6 @@ from support.objects.job_objects import TEMPLATE
 from support.paths import REPO
 from support.questions.asking import REPORTS, report
 from support.questions.creating import thing
-from support.suite.rounds import sample
 
 FORBIDDEN_ADVICE = re.compile(r" -A\b|kubectl \w+ node|ganger dump|[Ss]ave ")
 WORKLOAD = Kind(name="Workload", group="kueue.x-k8s.io", versions=(), plural="workloads")
@@ -46,7 +45,8 @@ def case_arguments(name):
     return ask, ask[ask.index("-n") + 1]
 
 
-@pytest.mark.parametrize("name", sample(sorted(each.name for each in REPORTS.glob("*/")), every=5))
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("name", sorted(each.name for each in REPORTS.glob("*/")))
 def test_why_notes_missing_rights_once_and_advises_nothing_forbidden(ganger, name):
     ask, namespace = case_arguments(name)
     _, out, err = ganger("why", *ask, *dump_options(report(name), namespace))

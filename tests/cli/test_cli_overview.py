@@ -30,7 +30,7 @@ def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_clus
     assert "either a name or -A" in ganger.error("why", "-A", "big")
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize("name", sorted(each.name for each in REPORTS.iterdir() if each.is_dir()))
 def test_a_job_is_listed_if_it_has_not_started(ganger, folder, name):
     case = json.loads((REPORTS / name / "case.json").read_text())

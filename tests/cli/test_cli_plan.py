@@ -24,8 +24,6 @@ from support.reference.gpu_policy import made_up_trace
 from tests.plan.test_node_and_job_changes import two_jobs
 from tests.plan.test_runs import LiveRun
 
-pytestmark = pytest.mark.processes
-
 
 @pytest.fixture
 def trace(folder):

@@ -7,8 +7,6 @@ import pytest
 
 from support.questions.goals import TraceJob, write_trace
 
-pytestmark = pytest.mark.processes
-
 PLAN = ("plan", "--policy", "gpu", "--workers", "1", "--goal", "p95=1m")
 H100, A100 = TraceJob(model="H100"), TraceJob(model="A100")
 

@@ -4,8 +4,6 @@ import json
 
 import pytest
 
-pytestmark = pytest.mark.processes
-
 FLAVOR = "apiVersion: kueue.x-k8s.io/v1beta2\nkind: ResourceFlavor\nmetadata: {name: any}\n"
 QUEUE = """---
 apiVersion: kueue.x-k8s.io/v1beta2

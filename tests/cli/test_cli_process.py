@@ -60,7 +60,7 @@ def as_yaml(*manifests: Manifest) -> str:
     return yaml.safe_dump_all(manifests)
 
 
-@pytest.mark.sampled(every=6)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("words", "code", "out", "err"),
     [
@@ -116,7 +116,7 @@ def test_sqlite_url_and_file_path_open_the_same_store(folder: Path) -> None:
     assert call("--store", "by-url.db", "get", "no", "-o", "name").stdout == "node/n1\n"
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("closing", "words", "code"),
     [
@@ -144,7 +144,7 @@ def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
     assert "a bug in ganger" not in done.stderr
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
 def test_broken_output_pipe_exits_141_without_an_error_message(
     memory_cluster: MemoryCluster, words: list[str]
@@ -161,7 +161,7 @@ def test_broken_output_pipe_exits_141_without_an_error_message(
     pipe.stderr.close()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("number", "code"),
     [pytest.param(signal.SIGINT, 130, id="Ctrl-C"), pytest.param(signal.SIGTERM, 0, id="SIGTERM")],
@@ -233,7 +233,7 @@ def test_completion_prints_a_script_for_bash_zsh_and_fish(folder: Path, shell: s
     assert "_GANGER_COMPLETE" in call("completion", shell).stdout
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("words", "last", "found"),
     [
@@ -279,7 +279,7 @@ OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "spared"),
     [

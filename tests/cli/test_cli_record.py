@@ -121,7 +121,7 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
             assert recorder.stop() == 0
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("options", ["", "--serve --port 0"])
 def test_record_exits_2_when_the_cluster_is_replaced(
     recorder: RecordProcess, server: ChangingApiServer, options: str

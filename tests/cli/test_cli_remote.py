@@ -45,7 +45,7 @@ def reader(library: tuple[Path, str, str]) -> str:
     return library[2]
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     "words",
     [
@@ -354,7 +354,7 @@ def test_client_retries_a_429_only_briefly_and_with_retry_after(
             assert len(asked) == busy + 1
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-disruption-mode", "k138-composite"])
 def test_podgroups_of_other_kubernetes_versions_apply_to_a_server(
     server: str, ganger: Ganger, name: str
@@ -364,7 +364,7 @@ def test_podgroups_of_other_kubernetes_versions_apply_to_a_server(
     assert "train" in ganger("get", "podgroups", "--server", server).out
 
 
-@pytest.mark.sampled(every=6)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     "words",
     [

@@ -92,7 +92,7 @@ def clean(ganger):
     return ganger("why", "train", "-f", str(SAVED / "cluster.json"))
 
 
-@pytest.mark.sampled(every=19)
+@pytest.mark.slow(one_in=19)
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
 def test_why_gives_the_same_answer_for_every_dump_format_and_encoding(ganger, folder, clean, text):
     (folder / "unix").write_text(text)
@@ -103,7 +103,7 @@ def test_why_gives_the_same_answer_for_every_dump_format_and_encoding(ganger, fo
         assert (told.out, told.err.splitlines()[0]) == (clean.out, clean.err.splitlines()[0])
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["by-kind", "support-bundle.tar.gz", "must-gather.zip"])
 def test_why_reads_folders_support_bundles_and_must_gather_archives(ganger, folder, name):
     paths = [SAVED / name]
@@ -116,7 +116,7 @@ def test_why_reads_folders_support_bundles_and_must_gather_archives(ganger, fold
         assert "3 Pods, 2 Nodes, 1 PodGroup;" in told.err
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("pack", [as_zip, as_tar, lambda files: gzip.compress(as_tar(files))])
 def test_unrelated_and_broken_files_in_a_bundle_do_not_change_the_answer(ganger, folder, clean, pack):
     files = {
@@ -156,7 +156,7 @@ def test_why_reads_cluster_info_dump_and_notes_it_lacks_podgroups(ganger, name):
     assert "saves no PodGroups" in told.err
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("text", "note"),
     [

@@ -64,7 +64,7 @@ def test_empty_queue_prints_a_note_on_stderr_and_exits_0(folder: Path, ganger: G
     assert ganger("queue") == (0, "", "The queue is empty.\n")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "code", "verdict"),
     [
@@ -138,7 +138,7 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "error"),
     [
@@ -192,7 +192,7 @@ def test_commands_reject_unknown_objects_and_invalid_arguments(
     assert ganger.error(*words).startswith(error)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("options", "positions"),
     [

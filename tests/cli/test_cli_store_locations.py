@@ -85,7 +85,7 @@ def test_store_location_parses_to_the_same_parameters_as_in_libpq(form):
     assert {key: str(value) for key, value in arguments.items()} == conninfo_to_dict(location)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("form", OF_LIBPQ + OTHERS + REFUSED)
 def test_a_password_is_in_no_output_and_no_file_name(form, closed_port, ganger, folder, caplog):
     for words in (["db", "upgrade"], ["db", "current"], ["get", "pods"], ["db", "backup", "b"]):

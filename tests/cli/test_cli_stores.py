@@ -84,7 +84,7 @@ def test_apply_rejects_invalid_or_unreachable_store_locations(ganger: Ganger, st
     assert ganger.error("--store", store, "apply", "-f", "-", stdin=MANIFESTS).startswith(error)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["A", "a/b", "a b", "a\nb", "ä", "x" * 300])
 def test_new_cluster_name_must_be_an_rfc_1123_subdomain(ganger: Ganger, folder: Path, name: str) -> None:
     ganger("apply", "-f", "-", stdin=MANIFESTS)

@@ -178,7 +178,7 @@ def window(events: Events) -> list[bytes]:
         return Path("window").read_bytes().splitlines()
 
 
-@settings(max_examples=rounds(8, ci=100))
+@settings(max_examples=rounds(8, full=100))
 @given(st.data())
 def test_partial_log_with_damaged_start_state_is_rejected_or_readable(
     window: list[bytes], data: st.DataObject

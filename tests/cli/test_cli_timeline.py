@@ -86,7 +86,7 @@ def test_timeline_reads_a_path_after_from_as_a_dump_not_a_time(tmp_path: Path, g
     assert "nvidia.com/gpu  0 of 8 in use, 1 waiting" in found[0].out
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "told"),
     [

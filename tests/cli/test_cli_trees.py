@@ -33,7 +33,7 @@ def trees(memory_cluster: MemoryCluster) -> MemoryCluster:
     return memory_cluster
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "line",
     [

@@ -42,7 +42,7 @@ def test_ui_on_a_dump_serves_log_hashes_and_refuses_to_save_a_fork(tmp_path: Pat
         assert stop(process) == 0
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_ui_opens_the_browser_and_stops_on_sigterm_or_sighup(tmp_path: Path, number: int) -> None:
     with running_ui(tmp_path, "-f", SAVED, browser="/bin/echo opened %s") as process:

@@ -148,7 +148,7 @@ def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
     assert again.startswith("error: cluster 'try' is not empty")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "told"),
     [

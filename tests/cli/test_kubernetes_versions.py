@@ -81,7 +81,7 @@ def test_why_explains_gangs_of_each_version_from_a_dump(ganger, name, verdict, t
     assert answer["rules"] == rules_of(name, "apiVersions")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_why_explains_gangs_of_each_version_from_an_api_server(ganger, folder, name, verdict, text):
     with serving(name) as server:
@@ -91,7 +91,7 @@ def test_why_explains_gangs_of_each_version_from_an_api_server(ganger, folder, n
     assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_why_explains_gangs_of_each_version_from_a_recording(ganger, folder, name, verdict, text):
     with serving(name) as server, closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
@@ -104,7 +104,7 @@ def test_why_explains_gangs_of_each_version_from_a_recording(ganger, folder, nam
     assert answer["rules"] == rules_of(name, "server")
 
 
-@pytest.mark.sampled(every=10)
+@pytest.mark.slow(one_in=10)
 @pytest.mark.parametrize("order", [list, reversed])
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_why_explains_gangs_of_each_version_applied_in_any_order(ganger, name, verdict, text, order):
@@ -134,7 +134,7 @@ def test_why_of_a_workload_explains_its_gang(ganger):
     assert (told.code, LACKS_A_GPU in told.out) == (1, True)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["k135-lacks-gpus", "k136-priority", "k138-counter-value-from"])
 def test_a_redacted_log_gives_the_same_answer(ganger, name):
     ganger("log", "import", write_dump(read_dump(name)))

@@ -56,7 +56,7 @@ def crasher(location: str) -> Iterator[Crasher]:
     crasher.close()
 
 
-@pytest.mark.sampled(every=12)
+@pytest.mark.slow(one_in=12)
 @pytest.mark.parametrize(
     ("scenario", "fewest_steps"),
     [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("unlocked", 4), ("commit", 20)],
@@ -67,7 +67,7 @@ def test_append_killed_at_any_step_is_atomic_and_safe_to_retry(
     step = 1
     while crasher.killed(f"s{step}", scenario, step):
         assert_atomic_and_retry(crasher.location, f"s{step}", scenario)
-        step += rounds(3, ci=1)
+        step += rounds(3, full=1)
         assert step < MOST_STEPS
     assert step >= fewest_steps
     assert_atomic_and_retry(crasher.location, f"s{step}", scenario, whole=True)
@@ -92,8 +92,8 @@ def assert_atomic_and_retry(location: str, stream: str, scenario: str, *, whole:
     store.close()
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.parametrize("acknowledged", rounds([7], ci=[1, 7, 40]))
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("acknowledged", rounds([7], full=[1, 7, 40]))
 def test_sigkill_loses_no_acknowledged_event_and_leaves_no_half_batch(
     location: str, acknowledged: int
 ) -> None:

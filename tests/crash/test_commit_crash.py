@@ -111,7 +111,7 @@ def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
     return outcome(cluster.state)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
     location: str, killer: Killer
 ) -> None:
@@ -123,7 +123,7 @@ def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
         **{f"default/b-{number}": ("n", "Running") for number in range(3)},
         **{f"default/c-{number}": ("n", "Running") for number in range(2)},
     }
-    every = rounds(3 if store.url.get_backend_name() == "sqlite" else 7, ci=1)
+    every = rounds(3 if store.url.get_backend_name() == "sqlite" else 7, full=1)
     finished = set()  # with the same hash, the same log was left
     for step in count(1, every):
         apply_work(store, f"s{step}")
@@ -142,7 +142,7 @@ def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
     store.close()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_repeatedly_killed_workers_eventually_bind_all_pods(location: str, killer: Killer) -> None:
     """Each worker gets a little further than the last and is killed, too; the work is done in the end."""
     store = open_store(location, create=False, durable=False)

@@ -22,10 +22,7 @@ from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import POSTGRESQL, REPO, SCHEDULER, deployed, kustomized
 from support.objects.own_kinds import ELASTIC_KIND
 
-pytestmark = [
-    pytest.mark.processes,
-    pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not installed"),
-]
+pytestmark = pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not installed")
 
 CHART = REPO / "deploy" / "chart"
 URL = "postgresql://ganger:a%40b@db.example.com/ganger?sslmode=require"

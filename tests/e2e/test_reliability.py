@@ -41,7 +41,6 @@ def test_other_replica_accepts_writes_while_leader_process_is_paused(
     assert harness.figures.broken == []
 
 
-@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("outage", [outages.refuse, outages.be_read_only])
 @pytest.mark.slow
 def test_scheduling_and_watches_resume_after_postgresql_outage(
@@ -60,8 +59,8 @@ def test_scheduling_and_watches_resume_after_postgresql_outage(
 def test_malformed_requests_do_not_disrupt_concurrent_writers(harness: Harness) -> None:
     acknowledged = Acknowledged()
     with harness.serving("ganger.db") as server, writing(server, acknowledged, harness.random):
-        poison.send_bodies(harness, server, rounds(poison.TYPES[:2], ci=poison.TYPES))
-        poison.send_objects(harness, server, rounds(15, ci=50))
+        poison.send_bodies(harness, server, rounds(poison.TYPES[:2], full=poison.TYPES))
+        poison.send_objects(harness, server, rounds(15, full=50))
     assert harness.figures.broken == acknowledged.defects == []
 
 

@@ -123,7 +123,7 @@ def play_random_hours(live: Live, seed: int) -> None:
             live.wait(random.choice([1, 300]))
 
 
-@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
+@pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_each_timeline_sample_equals_totals_of_state_at_its_position(
     sqlite_store: Store, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -180,8 +180,8 @@ def _overtakers_by_full_scan(live: Live, since: int) -> dict[str, tuple[int, str
     }
 
 
-@pytest.mark.sampled(every=3)
-@pytest.mark.parametrize("seed", range(rounds(3, ci=10)))
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("seed", range(rounds(3, full=10)))
 def test_overtakers_including_deleted_ones_match_a_full_log_scan(sqlite_store: Store, seed: int) -> None:
     random = Random(seed)
     live = Live(sqlite_store, f"seed-{seed}").apply(*NODES, pod("early", gpu=8)).settle().wait(10)

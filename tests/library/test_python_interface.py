@@ -199,7 +199,6 @@ def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, c
     assert (list(tmp_path.iterdir()), tuple(capfd.readouterr()), answer.placed) == ([], ("", ""), False)
 
 
-@pytest.mark.processes
 def test_the_import_of_ganger_imports_nothing_else():
     program = "import sys; known = set(sys.modules); import ganger; print(*set(sys.modules) - known)"
     done = subprocess.run([sys.executable, "-S", "-c", program], cwd=REPO, capture_output=True, check=True)

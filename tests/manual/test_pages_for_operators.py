@@ -26,7 +26,6 @@ from support.commands.forking import Forked, search_path
 from support.commands.serving import GANGER, TIMEOUT_S
 from support.paths import REPO
 
-pytestmark = pytest.mark.processes
 needs_helm = pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not installed")
 
 

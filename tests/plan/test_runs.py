@@ -42,7 +42,7 @@ def run(load, policy="gpu", count=None, like=None):
     return simulate_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
 
 
-@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
+@pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_run_waits_exceed_reference_model_by_at_most_30_percent(tmp_path, seed):
     trace = made_up_trace(tmp_path, jobs=600, nodes=12, seed=seed)
     ran, expected = run(load_of_trace(trace)), summarize_waits([(s * SECOND, n) for s, n in waits_of(trace)])

@@ -256,14 +256,14 @@ JOBS = st.lists(
 ).map(lambda jobs: sorted(jobs, key=lambda each: each[-1].submit_s))
 
 
-@settings(max_examples=rounds(25, ci=100))
+@settings(max_examples=rounds(25, full=100))
 @given(JOBS)
 def test_unlimited_quota_changes_no_wait(jobs):
     load = load_of([queue(name, 10**6, preemption=RECLAIM | BY_PRIORITY) for name in "abc"], jobs, nodes=3)
     assert run(load) == run(replace(load, queues=()))
 
 
-@settings(max_examples=rounds(60, ci=100))
+@settings(max_examples=rounds(60, full=100))
 @given(JOBS, st.data(), st.booleans(), SMALL)
 def test_admissions_never_exceed_quota_borrowing_or_lending_limits(jobs, data, is_fair, evict_s):
     quotas = {name: data.draw(st.tuples(*[st.integers(0, 12)] * 3)) for name in "abc"}

@@ -1,6 +1,6 @@
 """CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
 
-CI also runs `slow` tests, and all cases of `sampled` tests. A test that starts a process needs a marker.
+The size of a run decides which cases of `slow` tests run.
 Each run has the same examples, a time limit for each test, and a SIGINT that works.
 """
 
@@ -25,24 +25,19 @@ def test_store(store):
 SAMPLED = """
 import pytest
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("number", range(6))
 def test_few(number): ...
+
+@pytest.mark.slow(one_in=9, ci_one_in=9)
+@pytest.mark.parametrize("number", range(3))
+def test_first(number): ...
 
 @pytest.mark.parametrize("number", range(2))
 def test_all(number): ...
 
 @pytest.mark.slow
 def test_long(): ...
-"""
-STARTING = """
-import pytest
-from subprocess import run
-
-@pytest.mark.processes
-def test_marked(): run(["true"])
-
-def test_unmarked(): run(["true"])
 """
 INTERRUPTING = """
 import signal, subprocess
@@ -70,12 +65,20 @@ def test_draws(texts): print("drawn", ascii(texts))
 """
 
 
-def _pytest(folder: Path, tests: str, ci: str, *words: str) -> subprocess.CompletedProcess[str]:
+def _pytest(
+    folder: Path, tests: str, ci: str, *words: str, size: str = ""
+) -> subprocess.CompletedProcess[str]:
     (folder / "test_store.py").write_text(tests)
     config = ["-c", str(REPO / "pyproject.toml"), "--rootdir", str(folder), "-p", "no:cacheprovider"]
     return subprocess.run(
         [sys.executable, "-m", "pytest", *config, *words, folder],
-        env=os.environ | {"CI": ci, "PYTHONPATH": str(REPO / "tests"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+        env=os.environ
+        | {
+            "CI": ci,
+            "TEST_SIZE": size,
+            "PYTHONPATH": str(REPO / "tests"),
+            "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+        },
         capture_output=True,
         text=True,
         check=False,
@@ -101,27 +104,26 @@ def test_skipping_a_required_test_fails_the_run_only_in_ci(
     assert "1 passed, 1 skipped" in run.stdout
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
-    ("ci", "words", "expected"),
+    ("size", "words", "expected"),
     [
-        ("true", (), "9 passed in"),
-        ("", (), "4 passed, 5 deselected"),
-        ("", ("-k", "few or long"), "7 passed"),
+        ("few", (), "5 passed, 7 deselected"),
+        ("ci", (), "10 passed, 2 deselected"),
+        ("full", (), "12 passed in"),
+        ("few", ("-k", "few or long"), "7 passed"),
     ],
 )
-def test_slow_and_sampled_cases_are_deselected_only_in_plain_local_runs(
-    ci: str, words: tuple[str, ...], expected: str, tmp_path: Path
+def test_size_decides_which_cases_of_slow_tests_run_unless_tests_are_named(
+    size: str, words: tuple[str, ...], expected: str, tmp_path: Path
 ) -> None:
-    assert expected in _pytest(tmp_path, SAMPLED, ci, *words).stdout
+    assert expected in _pytest(tmp_path, SAMPLED, "true", *words, size=size).stdout
 
 
-def test_starting_a_subprocess_without_processes_marker_fails_the_test(
-    tmp_path: Path, request: pytest.FixtureRequest
-) -> None:
-    assert request.node.get_closest_marker("processes"), "this test has it by rule"
-    told = _pytest(tmp_path, STARTING, "", "-p", "support.suite.processes").stdout
-    assert "1 failed, 1 passed" in told
-    assert "@pytest.mark.processes is missing: ['true']" in told
+def test_unknown_size_is_refused(tmp_path: Path) -> None:
+    assert (
+        "TEST_SIZE is 'all', but must be few, ci or full" in _pytest(tmp_path, SAMPLED, "", size="all").stderr
+    )
 
 
 def test_subprocess_gets_sigint_even_if_pytest_inherited_it_as_ignored(tmp_path: Path) -> None:

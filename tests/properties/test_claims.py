@@ -31,8 +31,8 @@ from support.suite.rounds import rounds
 PAUSES = (0, 11, 11, 11, 601)
 
 
-@pytest.mark.sampled(every=3)
-@pytest.mark.parametrize("seed", range(rounds(3, ci=12)))
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("seed", range(rounds(3, full=12)))
 @pytest.mark.parametrize("policy", POLICIES)
 def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: int, policy: str) -> None:
     random, cluster = Random(seed), MemoryCluster()
@@ -94,7 +94,7 @@ def check_no_double_allocation(state: State) -> None:
     )
 
 
-@pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
+@pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_log_with_claims_replays_to_the_same_state_after_pruning(sqlite_store: Store, seed: int) -> None:
     random, machine = Random(seed), ClusterMachine(sqlite_store)
     for action in random_changes(random, 10):

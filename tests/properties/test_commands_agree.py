@@ -18,7 +18,7 @@ from support.objects.mixed_gpus import WAYS, job_with, node_objects
 from support.objects.saved import saved_clusters
 from support.questions.creating import CREATED, thing
 from support.running.observed import FOREIGN, added, observed, read_changes
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 SAVED = dict(saved_clusters())
 ALWAYS = [
@@ -28,15 +28,14 @@ ALWAYS = [
 ]
 
 
-@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *sample(SAVED, every=12)]))
+@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *list(SAVED)[:: rounds(12, full=1)]]))
 def test_commands_agree_on_gpus_stage_and_start_in_saved_clusters(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
         assert disagreements(cluster) == []
 
 
-@pytest.mark.parametrize(
-    "path", sample(sorted(FOREIGN.glob("*/*.jsonl*")), every=5), ids=lambda path: path.name
-)
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*.jsonl*")), ids=lambda path: path.name)
 def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path, tmp_path: Path) -> None:
     with observed(tmp_path, read_changes(path)) as cluster:
         assert disagreements(cluster) == []
@@ -104,7 +103,7 @@ def jobs(draw: st.DrawFn, name: str) -> tuple[str, list[Manifest], tuple[float, 
     return way, objects, (to_card_count(int(WAYS[way].of(count) * CARD)), stage, stage == "running")
 
 
-@settings(max_examples=rounds(20, ci=300), deadline=None)
+@settings(max_examples=rounds(20, full=300), deadline=None)
 @given(st.tuples(*map(jobs, "abcd")), st.booleans())
 def test_commands_report_true_gpus_stage_and_start_in_generated_clusters(
     drawn: tuple[tuple[str, list[Manifest], object], ...], is_listed: bool

@@ -27,7 +27,7 @@ from support.objects.saved import saved_clusters
 from support.objects.sweeps import as_sweep
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 SAVED = dict(saved_clusters())
 SEEDS = st.integers(0, 10**6)
@@ -171,19 +171,20 @@ def followers_in_dump(seed):
         return assert_shared_as_alone(saved, saved.state.at)
 
 
-@settings(max_examples=rounds(10, ci=100), deadline=None)
+@settings(max_examples=rounds(10, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_ganger_schedule(seed):
     followers_in_sweeps(seed)
 
 
-@settings(max_examples=rounds(10, ci=100), deadline=None)
+@settings(max_examples=rounds(10, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(seed):
     followers_in_dump(seed)
 
 
-@pytest.mark.parametrize("name", sample(SAVED, every=12))
+@pytest.mark.slow(one_in=12)
+@pytest.mark.parametrize("name", SAVED)
 def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
     with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:
         assert_shared_as_alone(cluster, cluster.state.at)

@@ -51,7 +51,7 @@ def without_job(cluster, job):
     return [each for each in cluster.objects if not is_own(each)], written
 
 
-@settings(max_examples=rounds(15, ci=100), deadline=None)
+@settings(max_examples=rounds(15, full=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
@@ -81,7 +81,7 @@ def proved_remedy_kinds(told):
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )
-@settings(max_examples=rounds(1, ci=4), deadline=None)
+@settings(max_examples=rounds(1, full=4), deadline=None)
 @given(size=st.integers(2, 6), gpus=st.sampled_from([4, 8]), nodes=st.integers(1, 3))
 @example(size=3, gpus=8, nodes=2)
 def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, size, gpus, nodes):

@@ -68,7 +68,7 @@ def trial_outcome(live, edits):
     return evicted, trial.now, {key: (each.node, each.nominated) for key, each in trial.state.pods.items()}
 
 
-@settings(max_examples=rounds(30, ci=600), deadline=None)
+@settings(max_examples=rounds(30, full=600), deadline=None)
 @given(st.data())
 def test_trial_on_forked_state_has_same_outcome_as_on_a_full_copy(store, data):
     live = busy_cluster(store, data.draw)
@@ -85,7 +85,7 @@ def test_trial_on_forked_state_has_same_outcome_as_on_a_full_copy(store, data):
         assert trial_outcome(live, edits) == cheap
 
 
-@settings(max_examples=rounds(6, ci=150), deadline=None)
+@settings(max_examples=rounds(6, full=150), deadline=None)
 @given(st.data(), st.booleans())
 def test_state_fork_and_its_origin_do_not_affect_each_other(store, data, share_pods):
     live = busy_cluster(store, data.draw).apply(a_node(3)).delete("Node/n0").settle()

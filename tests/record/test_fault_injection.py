@@ -29,7 +29,7 @@ KILL_EVERY = 10
 NEXT_PHASE = {"Pending": "Running", "Running": "Succeeded"}
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_log_converges_to_cluster_without_duplicates_despite_faults_and_kills(
     store: Store, location: str, tmp_path: Path
 ) -> None:
@@ -40,7 +40,7 @@ def test_log_converges_to_cluster_without_duplicates_despite_faults_and_kills(
         closing(RecordProcess(server.url, location, tmp_path)) as recorder,
     ):
         recorder.start()
-        for number in range(1, 1 + rounds(20, ci=50 if location.startswith("postgres") else 100)):
+        for number in range(1, 1 + rounds(20, full=50 if location.startswith("postgres") else 100)):
             server.trouble, server.has_watch_list = chance.choice([0, 0.1, 0.3]), chance.random() < 0.9
             _inject_changes_and_faults(server, chance)
             if number % KILL_EVERY == 0:

@@ -29,10 +29,10 @@ from support.running.advising import Advising, refused
 from support.running.observed import RECORDINGS, read_changes
 from support.running.record_writing import cluster_of, event_keys, listed_pod, seen, writer_of
 from support.stores.waiting import wait_for
-from support.suite.rounds import sample
+from support.suite.rounds import rounds
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
     store: Store, tmp_path: Path
 ) -> None:
@@ -70,14 +70,14 @@ def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
         assert set(cluster_of(restored).state.pods) == set(listed)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", ["gang-lacks-gpus", "mixed-reasons", "preemption-by-gang"])
 def test_recorded_advice_survives_and_replays_after_each_prune(sqlite_store: Store, name: str) -> None:
     record = Advising(sqlite_store)
     record.write(read_changes(RECORDINGS / f"{name}.jsonl"))
     cluster, log = record.cluster, record.cluster.log
     *_, last = log.events_of_type(ADVISED)
-    for position in sample(range(cluster.position), every=4):
+    for position in range(0, cluster.position, rounds(4, full=1)):
         prune(cluster, position)
         assert replay(StoredLog(log)).same
     assert log.get(last.position) == last

@@ -39,11 +39,11 @@ from support.running.record_writing import (
     seen,
     writer_of,
 )
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 PATHS = sorted([*RECORDINGS.glob("*.jsonl"), *FOREIGN.rglob("*.jsonl*")])
 EACH_RECORDING = pytest.mark.parametrize(
-    "path", sample(PATHS, every=4), ids=lambda path: f"{path.parent.name}/{path.name}"
+    "path", PATHS[:: rounds(4, full=1)], ids=lambda path: f"{path.parent.name}/{path.name}"
 )
 UNREADABLE = seen(listed_pod("a/bad", {"priority": "high"}))
 
@@ -79,9 +79,9 @@ def test_observer_restored_from_journal_emits_the_same_events(
         pages = [page.body] if page.complete else [*pages, page.body]
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(path=st.sampled_from(PATHS), data=st.data())
-@settings(max_examples=rounds(5, ci=100))
+@settings(max_examples=rounds(5, full=100))
 def test_restarts_change_no_byte_of_the_log(
     new_log: Callable[[], EventLog], path: Path, data: st.DataObject
 ) -> None:
@@ -112,7 +112,7 @@ def test_relist_of_unchanged_objects_emits_no_events(path: Path) -> None:
 
 @EACH_RECORDING
 @given(data=st.data())
-@settings(max_examples=rounds(2, ci=100))
+@settings(max_examples=rounds(2, full=100))
 def test_journal_is_empty_after_all_objects_are_deleted(path: Path, data: st.DataObject) -> None:
     """Events can name objects that never come. They are limited by their number."""
     observations = [each for each in _recording(path) if each.kind != "Event"]

@@ -328,7 +328,7 @@ def test_paged_list_saves_a_snapshot_only_at_its_end(
         assert saved == {0, 4}
 
 
-@pytest.mark.sampled(every=6)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize("how", ["list", "record", "record of a namespace"])
 @pytest.mark.parametrize("allowed", [True, False])
 def test_why_reports_missing_claim_only_if_claims_could_be_listed(

@@ -227,7 +227,7 @@ def test_deprecated_ganger_testing_package_warns_and_still_works():
 # What a release wrote
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @each_release
 def test_commands_give_compatible_json_on_stores_of_earlier_releases(ganger, release):
     unpack(release)
@@ -251,7 +251,7 @@ def assert_logs_intact(ganger, release):
         assert ganger("--cluster", name, "log", "verify").code == 0
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @each_release
 def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     unpack(release)
@@ -291,7 +291,7 @@ def test_read_only_store_raises_if_schema_is_upgraded_while_open(ganger):
             check_readable(store)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @each_release
 def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release):
     unpack(release)
@@ -358,7 +358,7 @@ def test_replay_attributes_divergence_to_rules_of_an_earlier_release(ganger, rel
     assert (found["scheduler"], found["earlierRules"]) == ("ganger 0.1.0", True)
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("level", ["2", "3"])
 @pytest.mark.parametrize(("release", "cluster"), sorted(OTHER_RULES))
 def test_why_omits_per_node_details_if_earlier_rules_decided_differently(ganger, release, cluster, level):

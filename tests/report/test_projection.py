@@ -85,7 +85,7 @@ def execute_sql(store, statement):
         return connection.exec_driver_sql(statement).rowcount
 
 
-@settings(max_examples=rounds(3, ci=100))
+@settings(max_examples=rounds(3, full=100))
 @given(data=st.data())
 def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, batches, data):
     log, done = new_log(), 0

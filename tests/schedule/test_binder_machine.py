@@ -192,7 +192,7 @@ def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
     run_state_machine_as_test(
         lambda: BinderMachine(EventLog(sqlite_store, f"c-{next(names)}")),
         settings=settings(
-            max_examples=rounds(20, ci=100),
+            max_examples=rounds(20, full=100),
             stateful_step_count=25,
             deadline=None,
             suppress_health_check=list(HealthCheck),

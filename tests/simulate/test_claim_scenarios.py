@@ -14,7 +14,7 @@ from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.paths import SCENARIOS
-from support.suite.rounds import sample
+from support.suite.rounds import rounds
 
 FILES = {
     path.stem if "random" in path.stem else f"{path.parent.name}/{path.stem}": path
@@ -65,8 +65,8 @@ WRITTEN = [name for name in FILES if name not in RANDOM]
 AGREEING = [name for name in RANDOM if name not in (*TIES, TORN)]
 
 
-@pytest.mark.sampled(every=5)
-@pytest.mark.parametrize("name", [*WRITTEN, *sample(AGREEING, every=6)])
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("name", [*WRITTEN, *AGREEING[:: rounds(6, full=1)]])
 def test_ganger_decides_as_kube_scheduler_did(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str
 ) -> None:

@@ -215,7 +215,7 @@ STEPS: dict[str, list[Manifest]] = {
 }
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("name", STEPS)
 def test_dra_device_scenario_meets_its_scheduling_expectations(tmp_path: Path, name: str) -> None:
     path = tmp_path / "scenario.yaml"

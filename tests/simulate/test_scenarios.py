@@ -37,7 +37,7 @@ def apply(*manifests: dict[str, Any]) -> dict[str, Any]:
 # What holds
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "steps",
     [
@@ -467,7 +467,7 @@ def lost(text: str, **more: bool) -> list[dict[str, Any]]:
     return [{"kind": "Pod", "name": "lost", "contains": text, **more}]
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize(
     ("key", "true", "false"),
     [

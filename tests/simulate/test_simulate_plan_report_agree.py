@@ -60,7 +60,7 @@ def planned(load, config):
     return jobs, run.gpu_use
 
 
-@settings(max_examples=rounds(15, ci=100))
+@settings(max_examples=rounds(15, full=100))
 @given(JOBS, st.integers(1, 3), st.sampled_from(["gpu", "kube-scheduler"]))
 @example([(0, 300, 1, 8, 0), (100, 20, 1, 8, 10)], 1, "gpu")
 @example([(0, 300, 2, 4, 0), (100, 20, 1, 8, 10)], 1, "kube-scheduler")

@@ -24,7 +24,6 @@ from support.objects.saved import saved_clusters
 from support.paths import DATA
 from support.running.observed import FOREIGN, NATIVE, as_listed, read_changes
 from support.stores.empty_store import open_new_store
-from support.suite.rounds import sample
 
 SECRET = "hunter2"
 NOW = "2027-01-15T00:00:00Z"
@@ -77,15 +76,15 @@ def plant_secrets(value: Any, field: str = "") -> None:
             value["unread"] = SECRET
 
 
-@pytest.mark.parametrize("name", sample(list(CLUSTERS), every=12))
+@pytest.mark.slow(one_in=12)
+@pytest.mark.parametrize("name", list(CLUSTERS))
 def test_trimmed_dump_yields_the_same_events_as_the_full_objects(name: str, tmp_path: Path) -> None:
     whole, dump = save(tmp_path, CLUSTERS[name])
     assert log_of(dump) == log_of(whole)
 
 
-@pytest.mark.parametrize(
-    "watch", sample(WATCHES, every=8), ids=lambda path: f"{path.parent.name}/{path.stem}"
-)
+@pytest.mark.slow(one_in=8)
+@pytest.mark.parametrize("watch", WATCHES, ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_trimmed_dump_taken_mid_recording_yields_same_events_as_full_objects(
     watch: Path, tmp_path: Path
 ) -> None:

@@ -63,7 +63,7 @@ def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
     return restore_backup(store, io.BytesIO(backup))
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     store: Store, other: Store
 ) -> None:
@@ -100,7 +100,7 @@ def events_of(store: Store, name: str) -> list[StoredEvent]:
     return list(EventLog(store, name).read())
 
 
-@settings(max_examples=rounds(5, ci=100))
+@settings(max_examples=rounds(5, full=100))
 @given(st.lists(st.tuples(st.sampled_from(["a", "b"]), any_drafts(max_size=4)), max_size=6))
 def test_backup_of_a_restored_store_equals_the_original_backup(
     tmp_path_factory: pytest.TempPathFactory, batches: list[tuple[str, list[Draft]]]
@@ -123,7 +123,7 @@ def contents(backup: bytes) -> list[bytes]:
     return [line for line in lines[:-1] if not line.startswith(b'{"epoch"')]
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 def test_backup_during_concurrent_writes_is_a_consistent_prefix(
     location: str, store: Store, other: Store
 ) -> None:
@@ -164,7 +164,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
     return change
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("change", "text"),
     [
@@ -217,7 +217,7 @@ with open(sys.argv[2], "rb") as file:
 """
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: Store, tmp_path: Path) -> None:
     with closing(open_store(str(tmp_path / "source.db"), create=True, durable=False)) as source:
         EventLog(source, "a").append(drafts(3000), at=1)

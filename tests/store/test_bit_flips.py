@@ -47,7 +47,7 @@ def archive(cluster: Cluster, request: pytest.FixtureRequest) -> bytes:
     return out.getvalue()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) -> None:
     label = re.search(rb'"stream":"([^"]*)"', archive)
     assert label is not None
@@ -66,7 +66,7 @@ def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) ->
     assert found > 2000
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, archive: bytes) -> None:
     log = EventLog(cluster.log.store, "copy")
     import_log(log.store, log.stream, io.BytesIO(archive))
@@ -84,7 +84,7 @@ def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, arc
     ):
         found += _flip_all(log, table, stream_id, skipped)
     verify_log(log, deep=True)
-    assert found > rounds(100, ci=300)
+    assert found > rounds(100, full=300)
 
 
 def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) -> int:
@@ -128,7 +128,7 @@ def _flipped(value: object) -> list[object]:
         case str():
             return [chr(ord(value[0]) ^ 1) + value[1:]]
         case bytes():
-            places = range(0, len(value), rounds(61, ci=7))
+            places = range(0, len(value), rounds(61, full=7))
             return [
                 value[:place] + bytes([value[place] ^ 1 << place % 8]) + value[place + 1 :]
                 for place in places

@@ -21,7 +21,7 @@ def _append(log: EventLog, events: Sequence[Draft], start: int) -> None:
     log.append_all([EventBatch(drafts=[each], at=10 * at) for at, each in enumerate(events, start)])
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(
     common=any_drafts(),
     own=any_drafts(),

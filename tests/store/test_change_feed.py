@@ -57,7 +57,7 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
             assert second.wait(2, 0)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"

@@ -16,7 +16,7 @@ from support.stores.drafts import draft
 BATCHES = 20
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
     command = [str(PROGRAMS / "appending.py"), location, log.stream]

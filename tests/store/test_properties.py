@@ -26,7 +26,7 @@ def split_at(items: Sequence[Draft], at: set[int]) -> list[Sequence[Draft]]:
     return [items[start:end] for start, end in pairwise(edges)]
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(any_drafts(max_size=12), st.data())
 def test_log_has_same_events_however_appends_are_batched(
     new_log: NewLog, items: list[Draft], data: st.DataObject
@@ -70,7 +70,7 @@ def draft_of(line: bytes) -> Draft:
     )
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(st.lists(any_drafts(max_size=6), max_size=5), st.data())
 def test_history_and_of_type_equal_a_filtered_read_of_the_log(
     new_log: NewLog, batches: list[list[Draft]], data: st.DataObject

@@ -50,7 +50,7 @@ def rows_in(log: EventLog, table: Table) -> int:
         return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(st.data())
 def test_appends_and_prunes_leave_exactly_the_carried_and_newer_events(
     new_log: NewLog, data: st.DataObject
@@ -180,7 +180,7 @@ def test_damaged_event_retained_by_prune_fails_verify_and_backup(
         write_backup(store, io.BytesIO())
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_path: Path) -> None:
     log = EventLog(store, "default")
     log.append(drafts(5), at=1, idempotency_key="key")

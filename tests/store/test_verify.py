@@ -98,7 +98,7 @@ TAMPERS = [
 ]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
 def test_verify_detects_tampering_at_its_position(log: EventLog, tamper: Tamper, position: int) -> None:
     append_nine_events(log)
@@ -168,7 +168,7 @@ def test_verify_reports_progress_after_10000_events(log: EventLog) -> None:
     assert told == [10_000]
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @given(st.lists(any_drafts(max_size=4), max_size=4), st.data())
 def test_verify_detects_flipped_bit_at_its_position(
     new_log: NewLog, batches: list[list[Any]], data: st.DataObject

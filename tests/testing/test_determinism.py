@@ -14,8 +14,6 @@ from support.objects.build import group, node, pod
 from support.objects.memory_clusters import Lines, MemoryCluster, lines_of
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.processes
-
 
 @pytest.fixture(scope="module")
 def processes() -> Iterator[Processes]:
@@ -28,7 +26,7 @@ def log_of(cluster: MemoryCluster) -> Lines:
 
 
 def test_random_logs_give_the_same_result_in_every_process(processes: Processes) -> None:
-    @settings(max_examples=rounds(5, ci=100))
+    @settings(max_examples=rounds(5, full=100))
     @given(memory_clusters(min_size=15))
     def same_everywhere(cluster: MemoryCluster) -> None:
         assert_deterministic(log_of(cluster), processes)

@@ -61,19 +61,19 @@ def run_machine(machine: type[ClusterMachine], store: Store) -> None:
     run_state_machine_as_test(
         lambda: machine(store),
         settings=settings(
-            max_examples=rounds(4, ci=10) if on_a_server else rounds(5, ci=100),
+            max_examples=rounds(4, full=10) if on_a_server else rounds(5, full=100),
             stateful_step_count=30,
             suppress_health_check=list(HealthCheck),
         ),
     )
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_decisions_match_the_reference_model_in_any_order_of_events(shared_store: Store) -> None:
     run_machine(ModelCheckedMachine, shared_store)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_invariants_survive_any_order_of_events_and_configurations(shared_store: Store) -> None:
     run_machine(ClusterMachine, shared_store)
 

@@ -47,8 +47,6 @@ from support.objects import planted_faults as faults
 from support.paths import REPO, TESTS
 from support.suite.rounds import rounds
 
-pytestmark = pytest.mark.processes
-
 NODES = [node(f"n{number}", cpu="2") for number in range(6)]
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate])
 
@@ -122,7 +120,7 @@ def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterM
 
 
 @pytest.mark.parametrize("score", [faults.RandomScore, faults.UnseededScore])
-@pytest.mark.parametrize("number", range(rounds(2, ci=10)))
+@pytest.mark.parametrize("number", range(rounds(2, full=10)))
 def test_state_machine_detects_a_random_score_plugin(sqlite_store, score, number):
     with pytest.raises((DifferenceFound, ExceptionGroup)) as raised:  # Hypothesis wraps a flaky failure
         run_machine(sqlite_store, score=score, number=number)

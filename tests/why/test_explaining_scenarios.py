@@ -17,7 +17,6 @@ from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.paths import SCENARIOS
-from support.suite.rounds import sample
 
 PARTS = ("gang", "lifecycle", "cpg", "tas", "cpg-tas", "preemption")
 FOLDERS = (SCENARIOS / "cases", *(SCENARIOS / "conformance" / part for part in PARTS))
@@ -75,9 +74,8 @@ def chose_best_node(look: NodeOverview) -> bool:
     return look.by == "nomination" or (look.chosen.node, look.chosen.total) == (first, best)
 
 
-@pytest.mark.parametrize(
-    "path", sample(FILES, every=56), ids=lambda path: path.relative_to(SCENARIOS).as_posix()
-)
+@pytest.mark.slow(one_in=56)
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.relative_to(SCENARIOS).as_posix())
 def test_why_agrees_with_conditions_for_every_object_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     run_scenario(store, scenario, scenario.name)

@@ -63,7 +63,7 @@ def _finding(record: Advising) -> str:
     return why(record.cluster, POD_GROUP, "default/g").finding
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("gang", "finding"),
     [
@@ -124,7 +124,7 @@ FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by the rules that ganger models, b
 VOLUME = f"{FITS_BUT} ephemeral volume v"
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("objects", "finding"),
     [

@@ -34,7 +34,7 @@ HELD = [
 ]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("listed", [False, True])
 @pytest.mark.parametrize(("recording", "lines", "waits_for"), HELD)
 def test_queue_lists_gangs_gated_by_kueue_or_volcano(

@@ -253,7 +253,7 @@ IRRELEVANT: dict[str, Happening] = {
 }
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("happens", IRRELEVANT.values(), ids=IRRELEVANT)
 def test_unrelated_concurrent_write_does_not_invalidate_decision(
     happens: Happening, context: Callable[..., WorkerSetup], meanwhile: Callable[..., list[Decision]]
@@ -296,7 +296,7 @@ RELEVANT: dict[str, tuple[Happening, str]] = {
 }
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("happens", "expected"), RELEVANT.values(), ids=RELEVANT)
 def test_relevant_concurrent_write_discards_decision_for_a_new_one(
     happens: Happening,
@@ -355,7 +355,7 @@ def test_log_stays_consistent_under_any_write_between_decision_and_commit(shared
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 
     @given(st.lists(actions(), min_size=3, max_size=10), st.lists(actions(), min_size=1, max_size=6))
-    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
+    @settings(max_examples=rounds(2 if on_a_server else 10, full=100))
     def holds(first: list[Action], moves: list[Action]) -> None:
         _check_concurrent_writes(
             WorkerSetup(shared_store, *CLASSES, node("n0", cpu="4"), *GANG), first, moves

@@ -215,7 +215,7 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
     return made
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("number", [1, 2, 4])
 def test_concurrent_write_during_run_commits_only_first_decision(
     number: int, context: Callable[..., RunSetup], monkeypatch: pytest.MonkeyPatch
@@ -321,13 +321,13 @@ def _in_runs(cluster: Cluster, lengths: list[int]) -> None:
         cluster.commit_run(run(length))
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_runs_produce_same_log_as_single_commits(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
     asked = st.lists(actions(), min_size=1, max_size=8)
 
     @given(st.lists(st.tuples(asked, st.sampled_from([0, 1, 60])), min_size=1, max_size=4), st.data())
-    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
+    @settings(max_examples=rounds(2 if on_a_server else 10, full=100))
     def holds(story: list[tuple[list[Action], int]], data: st.DataObject) -> None:
         begin = [*CLASSES, node("n0", cpu="4"), *GANGS]
         single, together = RunSetup(shared_store, *begin), RunSetup(shared_store, *begin)
@@ -347,12 +347,12 @@ def test_runs_produce_same_log_as_single_commits(shared_store: Store) -> None:
     holds()
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_log_stays_consistent_under_any_concurrent_write_during_run(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 
     @given(st.lists(actions(), max_size=8), st.lists(st.tuples(actions(), st.integers(1, 4)), min_size=1))
-    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
+    @settings(max_examples=rounds(2 if on_a_server else 10, full=100))
     def holds(first: list[Action], moves: list[tuple[Action, int]]) -> None:
         at = RunSetup(shared_store, *CLASSES, node("n0", cpu="4"), *GANGS)
         for action in first:

@@ -69,7 +69,7 @@ GOOD = {"is good": lambda batch, name: batch.create(node(name), namespace=None)}
 KINDS = LOST | KEPT | GOOD
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", KINDS)
 def test_failing_request_does_not_affect_others_in_its_transaction(store: Store, kind: str) -> None:
     _check_requests(store, ["is good", kind, "is good"])

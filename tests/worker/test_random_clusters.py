@@ -29,7 +29,6 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.comparing.recorded import FOLDER, ComparedCondition, condition, is_plain
-from support.suite.rounds import sample
 
 TIES: dict[str, str] = {}
 """Clusters with another outcome than the recorded one that is as right, with the reason."""
@@ -59,7 +58,8 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     opened.close()
 
 
-@pytest.mark.parametrize("path", sample(CLUSTERS, every=45), ids=lambda path: path.stem)
+@pytest.mark.slow(one_in=45)
+@pytest.mark.parametrize("path", CLUSTERS, ids=lambda path: path.stem)
 def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
     name = path.stem
     faults = run_scenario(store, read_scenario(path), name).faults

@@ -433,7 +433,7 @@ DIFFERENT_GATES = {"gang-preemption-policy-mismatch"}
 """With GenericWorkload alone groups have no preemption policy, so that nothing can disagree with it."""
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("name", sorted(SITUATIONS))
 def test_condition_messages_match_those_recorded_from_kubernetes(sqlite_store: Store, name: str) -> None:
     told = lines_of(run(sqlite_store, SITUATIONS[name]))

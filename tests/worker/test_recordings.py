@@ -44,7 +44,7 @@ def compare_with_recording(store: Store, path: Path) -> None:
     assert compared_events(ganger.events(), plain_pods(observations)) == told
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("path", RECORDINGS, ids=_name)
 def test_ganger_reaches_same_state_and_events_as_recorded_kubernetes(sqlite_store: Store, path: Path) -> None:
     compare_with_recording(sqlite_store, path)

@@ -41,7 +41,7 @@ def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
     assert not missing, "add them to api/auth/rules.py, and run `make docs`"
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "headers", [{}, bearer("foreign"), bearer("late")], ids=["none", "foreign", "expired"]
 )
@@ -101,7 +101,7 @@ def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path
     assert api.served.cluster.position == before
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("by", ["token", "server", "server without tokens"])
 def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_path: Path, by: str) -> None:
     api.post(PODS, pod("a"))

@@ -24,7 +24,7 @@ def _names(body: Any) -> str:
     return "".join(item["metadata"]["name"] for item in body["items"])
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("path", "query", "expected"),
     [
@@ -92,7 +92,7 @@ def test_get_with_at_parameter_returns_the_object_as_of_that_time(api: Api) -> N
     assert api.refused("GET", f"{PODS}/p?at=1")[0] == 404
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [

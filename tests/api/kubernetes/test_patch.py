@@ -65,7 +65,7 @@ NOTING = {
 }
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("media_type", PATCH_TYPES)
 def test_annotation_patch_changes_nothing_else_and_is_idempotent(
@@ -83,7 +83,7 @@ def test_annotation_patch_changes_nothing_else_and_is_idempotent(
     assert bound.served.cluster.log.head().position == head
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("path", OBJECTS)
 @pytest.mark.parametrize("part", ["", "/status"])
 def test_writing_back_an_unmodified_object_logs_no_event(bound: Api, path: str, part: str) -> None:
@@ -169,7 +169,7 @@ CONFLICT = (
 )
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("media_type", "patch", "expected"),
     [
@@ -334,7 +334,7 @@ def test_unparsable_patch_returns_400_and_missing_object_404(api: Api, media_typ
     assert _patch_error(api, f"{GROUPS}/g/status", media_type, patch)[0] == 404
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "op", ["add", "remove", "replace", "move", "copy", "test", "append", "mend", 1, None]
 )

@@ -41,7 +41,7 @@ def full(api: Api) -> Api:
     return api
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("path", "rows"),
     [

@@ -81,7 +81,7 @@ def _types(api: Api) -> list[str]:
     return [event.type for event in api.served.cluster.log.read()]
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
@@ -477,7 +477,7 @@ SELECTIONS = [
 ]
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(memory_cluster=memory_clusters(min_size=5), data=st.data())
 def test_list_followed_by_watch_yields_same_objects_as_a_later_list(

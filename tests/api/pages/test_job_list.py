@@ -20,7 +20,6 @@ from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, Api
-from support.suite.rounds import sample
 
 CLUSTERS = REPO / "examples" / "clusters"
 NAMES = ("kueue-lent", "jobset", "kai", "kueue", "leaderworkerset", "native", "volcano")
@@ -35,7 +34,8 @@ def _names(page: Page) -> list[str]:
     return [link.partition("?")[0].rpartition("/")[2] for link in page.links if "/namespaces/" in link]
 
 
-@pytest.mark.parametrize("dump", sample(DUMPS, every=4), ids=lambda each: each.stem)
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("dump", DUMPS, ids=lambda each: each.stem)
 def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Path) -> None:
     with open_file_source(dump, dump.name, ReadTally()) as source:
         assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []

@@ -34,7 +34,7 @@ from support.pages.html_pages import Page
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 from support.running.observed import recorded
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 LONG_S = 50
 HOST = (b"host", b"localhost")
@@ -80,7 +80,8 @@ def _import_incident(api: Api, name: str) -> str:
     return f"/clusters/{name}/ui"
 
 
-@pytest.mark.parametrize("name", sample(NAMES, every=6))
+@pytest.mark.slow(one_in=6)
+@pytest.mark.parametrize("name", NAMES)
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
     root = _import_incident(api, name)
     pages = _crawl(api, root)
@@ -97,7 +98,7 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
     assert {f"{root}/nodes/{key}" for key in state.node_records} <= pages.keys()
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("name", "gang", "said"),
     [
@@ -126,7 +127,7 @@ def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=3))
+@pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
 def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
     root = _import_incident(api, "part-too-big")
     pages = {each.partition("?")[0]: page for each, page in _crawl(api, f"{root}{at}").items()}
@@ -239,9 +240,10 @@ def _assert_pages_match_why(api: Api, prefix: str, level: int) -> None:
         assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
 
 
+@pytest.mark.slow(one_in=15)
 @pytest.mark.parametrize(
     ("name", "level"),
-    sample(product(NAMES, [1, 2, 3]), every=15),
+    list(product(NAMES, [1, 2, 3])),
 )
 def test_object_pages_show_every_text_of_the_why_answer_at_each_level(
     api: Api, name: str, level: int
@@ -251,7 +253,7 @@ def test_object_pages_show_every_text_of_the_why_answer_at_each_level(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", rounds([3], ci=[1, 2, 3]))
+@pytest.mark.parametrize("level", rounds([3], full=[1, 2, 3]))
 def test_page_shows_taint_obstacles_and_preemption_candidates(api: Api, level: int) -> None:
     tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]
     apply = api.served.cluster.apply

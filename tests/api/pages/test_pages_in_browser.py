@@ -18,7 +18,7 @@ from ganger.worker.cluster import Cluster
 from support.commands.serving import serving
 from support.paths import REPO
 from support.running.tokens import token_of, write_tokens
-from support.suite.rounds import sample
+from support.suite.rounds import rounds
 
 INCIDENTS = REPO / "examples" / "incidents"
 TREE, GANG, RACK = "part-too-big", "too-few-gpus", "full-rack"
@@ -80,9 +80,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         yield server.url
 
 
-@pytest.mark.parametrize(
-    "screen", sample(SCREENS, every=4), ids=lambda screen: f"{screen.width}-{screen.mode}"
-)
+@pytest.mark.parametrize("screen", SCREENS, ids=lambda screen: f"{screen.width}-{screen.mode}")
 @pytest.mark.slow
 def test_pages_have_no_overflow_console_error_or_accessibility_violation(
     chromium: Browser, url: str, screen: Screen
@@ -94,7 +92,7 @@ def test_pages_have_no_overflow_console_error_or_accessibility_violation(
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         page.on("pageerror", lambda error: said.append(str(error)))
-        for path in sample(PAGES, every=4):
+        for path in PAGES[:: rounds(4, full=1)]:
             reply = page.goto(path)
             assert reply is not None
             page.evaluate(UNFOLD)
@@ -112,7 +110,7 @@ def test_pages_are_fully_visible_without_scripts_at_200_percent_zoom(chromium: B
     size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
-        for path in sample(PAGES, every=5):
+        for path in PAGES[:: rounds(5, full=1)]:
             page.goto(path)
             page.evaluate(UNFOLD)
             assert page.evaluate(

@@ -48,7 +48,7 @@ def _text(api: Api, path: str) -> str:
     return reply.text
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("path", ["/ui", GANG])
 def test_chart_column_links_to_its_time_and_is_highlighted_there(waited: Api, path: str) -> None:
     columns, _ = _links(waited, path)
@@ -138,7 +138,7 @@ def test_the_window_and_the_resource_stay_when_the_moment_changes(waited: Api) -
     assert '<input type="hidden" name="from" value="-20s">' in _text(waited, path)
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("path", ["/ui", GANG])
 @pytest.mark.parametrize("apart", [SECOND // 10, 600 * SECOND], ids=["under a second", "minutes"])
 def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, path: str, apart: int) -> None:
@@ -158,7 +158,7 @@ def test_chart_of_a_log_that_ended_long_ago_still_shows_each_change(api: Api, pa
     assert api.client.get(columns[0].to).status_code == 200  # also before the gang was created
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("query", "said"),
     [

@@ -12,7 +12,6 @@ from support.pages.html_pages import Page
 from support.questions.asking import REPORTS, report
 from support.running.api_world import GANGER_V1
 from support.running.tokens import bearer, require_tokens
-from support.suite.rounds import sample
 
 READER, ADMIN = bearer("ada"), bearer("root")
 CASES = {each.parent.name: json.loads(each.read_text()) for each in sorted(REPORTS.glob("*/case.json"))}
@@ -36,7 +35,8 @@ def _other_tenant_copy(objects, namespace):
     return json.loads(re.sub(r'"uid": "', '"uid": "zzuid', text))
 
 
-@pytest.mark.parametrize("name", sample(list(CASES), every=28))
+@pytest.mark.slow(one_in=28)
+@pytest.mark.parametrize("name", list(CASES))
 def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_path, name):
     (job, _, namespace), objects = CASES[name]["ask"], report(name)
     _serve(api, tmp_path, [*objects, *_other_tenant_copy(objects, namespace)], namespace)

@@ -35,7 +35,7 @@ from support.running.advising import Advising, refused
 from support.running.api_world import CORE, GANGER_V1, PODS, Api
 from support.running.observed import FOREIGN, NATIVE, read_changes
 from support.running.tokens import bearer, require_tokens, token_of
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 READER, ADMIN = bearer("ada"), bearer("root")
 OURS = f"{GANGER_V1}/namespaces/default"
@@ -43,7 +43,7 @@ OURS = f"{GANGER_V1}/namespaces/default"
 ALIKE = re.compile(r"batch[\w-]*-[023]\b")
 """All members of a recorded gang but one. They are left out to save time."""
 
-EVERY = rounds(7, ci=1)
+EVERY = rounds(7, full=1)
 """Of the requests that can show no further route or page to be filtered, one in so many is made."""
 
 VARIANTS = {
@@ -163,7 +163,7 @@ def test_no_web_page_leaks_names_of_another_tenant(api: Api) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("system", rounds(["kueue"], ci=["coscheduling", "kueue", "volcano"]))
+@pytest.mark.parametrize("system", rounds(["kueue"], full=["coscheduling", "kueue", "volcano"]))
 def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     api: Api, tmp_path: Path, system: str
 ) -> None:
@@ -299,7 +299,7 @@ def test_advice_and_unparsable_objects_leak_no_name_of_another_tenant(api: Api, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("text", sample(["-zza zzb\n<zzc>", "zza/zzb"], every=2))
+@pytest.mark.parametrize("text", ["-zza zzb\n<zzc>", "zza/zzb"])
 def test_odd_characters_in_unvalidated_names_cause_no_leak_or_500(api: Api, text: str) -> None:
     holder = pod("zzholder", cpu="6", node="n1", namespace=THEIRS)
     holder["metadata"]["ownerReferences"] = [{"kind": text, "name": text, "uid": text}]
@@ -314,7 +314,7 @@ def test_odd_characters_in_unvalidated_names_cause_no_leak_or_500(api: Api, text
     assert "/ui" in _filtered_pages(api, past)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", ["Namespace", "PersistentVolume", "Pod"])
 @pytest.mark.parametrize("label", ["event", "metadata", "object", "payload", "spec", "subjects"])
 def test_tenant_filter_leaves_labels_named_like_object_fields_unchanged(
@@ -416,7 +416,8 @@ def _record_foreign_name(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.parametrize("guess", sample(["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"], every=4))
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
 def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, guess: str) -> None:
     _record_foreign_name(api)
     parameters = (
@@ -446,7 +447,7 @@ def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, gu
         assert right.splitlines() == wrong.replace("yy", "zz").splitlines(), url
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "url", ["/ui", "/ui/find?object=pod/a", "/ui/namespaces/default/pods/a/whatif?change=delete"]
 )
@@ -483,7 +484,7 @@ FREE_TEXTS = (
 )
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_names_in_scheduler_messages_are_hidden_even_for_unknown_objects(api: Api, is_pruned: bool) -> None:
     record = Advising(api.served.cluster.log.store, node("n1"))
@@ -494,8 +495,8 @@ def test_names_in_scheduler_messages_are_hidden_even_for_unknown_objects(api: Ap
     api.served.cluster.refresh()
     forms = (f"{OURS}/pods/p{{}}/why", f"{OURS}/pods/p{{}}/history", "/ui/namespaces/default/pods/p{}")
     lists = (PODS,) if is_pruned else (PODS, f"{CORE}/namespaces/default/events")
-    of_pods = (each.format(number) for each in forms for number in range(len(FREE_TEXTS)))
-    for url in (*lists, *sample(of_pods, every=3)):
+    of_pods = [each.format(number) for each in forms for number in range(len(FREE_TEXTS))]
+    for url in (*lists, *of_pods[:: rounds(3, full=1)]):
         assert "zz" in api.client.get(url, headers=ADMIN).text, url
         _request_no_leak(api, re.compile("zz"), "GET", url)
     for url in ("/ui", "/ui/why"):  # these have only ganger's own words
@@ -503,7 +504,7 @@ def test_names_in_scheduler_messages_are_hidden_even_for_unknown_objects(api: Ap
         _request_no_leak(api, re.compile("zz"), "GET", url)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("text", "shown"),
     [

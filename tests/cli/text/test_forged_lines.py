@@ -23,7 +23,7 @@ def saved(tmp_path):
     return str(path)
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     "command",
     [

@@ -134,7 +134,7 @@ def in_racks(live: Live) -> None:
     ).settle().wait(10)
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("name", "prepare", "subject", "level"),
     [
@@ -165,7 +165,7 @@ def test_why_matches_golden_text_for_trees_racks_and_preemption(
     golden(name, render_why(live.why(subject, level=level), level=level).plain + "\n")
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "subject",
     [JOB, "CompositePodGroup/default/stage-1", "PodGroup/default/stage-1-w3", "PodGroup/default/stage-2-w5"],

@@ -136,7 +136,7 @@ def overtaken(live: Live) -> None:
         live.wait(3600).apply(group(name, 2), *members).settle()
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("name", "prepare", "subject", "level"),
     [

@@ -19,7 +19,6 @@ from ganger.cli.text.lines import TextLines, truncate_line, wrap_lines
 from ganger.cli.text.tables import add_listing_table, add_table
 from support.objects.saved import saved_clusters
 from support.paths import REPO
-from support.suite.rounds import sample
 
 SAVED = dict(saved_clusters())
 EXAMPLES = REPO / "examples"
@@ -49,7 +48,8 @@ def at_width(ganger, monkeypatch):
     return run
 
 
-@pytest.mark.parametrize("name", sample(SAVED, every=16))
+@pytest.mark.slow(one_in=16)
+@pytest.mark.parametrize("name", SAVED)
 def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
     (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
     listed = at_width(60, "why", "-A", "-f", "c.json")

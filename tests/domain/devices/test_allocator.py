@@ -279,7 +279,7 @@ class FullSearch(DeviceSearch):
 
 
 def test_pruned_search_allocates_the_same_as_exhaustive_search() -> None:
-    for seed in range(rounds(100, ci=500)):
+    for seed in range(rounds(100, full=500)):
         objects = device_objects(*_random_problem(Random(seed)))
         assert outcome(search(objects)) == outcome(search(objects, kind=FullSearch)), f"seed {seed}"
 

@@ -96,7 +96,7 @@ def cause_of(cluster: MemoryCluster, subject: str) -> Cause:
     return cause
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("above", ABOVE)
 @pytest.mark.parametrize("expected", CASES)
 def test_why_names_the_claim_selector_or_device_that_blocks_a_pod(expected: str, above: str) -> None:

@@ -46,7 +46,7 @@ def _check_prunes(cluster: Cluster, *, step: int) -> None:
             assert replay(StoredLog(shared.log)).same
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     "path", [*NATIVE, *sorted(FOREIGN.glob("*/*.jsonl*"))][::8], ids=lambda path: path.stem
 )

@@ -10,7 +10,7 @@ from support.failing_cluster.safety import Violation
 from support.suite.rounds import rounds
 
 
-@pytest.mark.parametrize("seed", rounds([1010], ci=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
+@pytest.mark.parametrize("seed", rounds([1010], full=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
 def test_seeded_failure_simulation_breaks_no_invariant(seed):
     run = simulate(seed)
     assert run.jobs.completed > 50

@@ -71,7 +71,7 @@ def test_a_compressed_answer_is_read(server: ScriptedApiServer) -> None:
 READS = [name for name in recordings() if recorded_request(name).startswith("GET ")]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", READS)
 def test_each_recorded_response_returns_its_body_or_a_one_line_error(
     server: ScriptedApiServer, name: str

@@ -114,14 +114,12 @@ def test_rotated_token_file_is_reread_for_later_requests(server: ScriptedApiServ
 
 
 @pytest.mark.parametrize("version", [V1, V1BETA1])
-@pytest.mark.processes
 def test_exec_plugin_runs_once_and_its_token_is_reused(
     server: ScriptedApiServer, tmp_path: Path, version: str
 ) -> None:
     assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path, version))) == {"Bearer alice-1"}
 
 
-@pytest.mark.processes
 def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -129,7 +127,6 @@ def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     assert shown[:3] == ["Bearer alice-1", "Bearer alice-3", "Bearer alice-4"]  # the handshake has asked, too
 
 
-@pytest.mark.processes
 def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, tmp_path: Path) -> None:
     server.answer("/api/v1/nodes", "refused/unauthorized-401", "list/nodes")
     assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path))) == {
@@ -138,7 +135,6 @@ def test_exec_plugin_runs_again_after_a_401_response(server: ScriptedApiServer, 
     }
 
 
-@pytest.mark.processes
 def test_exec_plugin_receives_cluster_info_with_provide_cluster_info(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -155,7 +151,6 @@ def test_exec_plugin_receives_cluster_info_with_provide_cluster_info(
     }
 
 
-@pytest.mark.processes
 def test_exec_plugin_receives_ca_file_as_certificate_authority_data(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -169,7 +164,6 @@ def test_exec_plugin_receives_ca_file_as_certificate_authority_data(
 
 
 @pytest.mark.parametrize("has", ["token", "tokenFile", "username", "certificate"])
-@pytest.mark.processes
 def test_exec_plugin_does_not_run_if_user_has_static_credentials(
     server: ScriptedApiServer, tmp_path: Path, has: str
 ) -> None:
@@ -262,7 +256,6 @@ def _printing(version: str) -> dict[str, Any]:
         pytest.param({"interactiveMode": "Always"}, "run it in a terminal", id="no terminal"),
     ],
 )
-@pytest.mark.processes
 def test_missing_or_failing_exec_plugin_raises_one_line_error(
     server: ScriptedApiServer, tmp_path: Path, changes: dict[str, Any], text: str
 ) -> None:

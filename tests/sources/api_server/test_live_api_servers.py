@@ -51,7 +51,7 @@ def living(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[_Se
             yield server, write_kubeconfig(tmp_path, server.url)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow(one_in=2)
 def test_nodes_pods_and_groups_of_a_live_cluster_are_imported_into_log(
     living: tuple[_Server, Path], sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -175,7 +175,6 @@ def test_why_shows_scheduler_message_to_user_with_only_namespace_rights(account,
 
 
 @needs_assets
-@pytest.mark.processes
 @pytest.mark.parametrize("verbs", [("list", "watch"), ("list",)], ids="-".join)
 def test_ui_with_only_namespace_rights_shows_pods_and_a_rights_warning(
     account, tmp_path: Path, verbs: tuple[str, ...]
@@ -188,7 +187,6 @@ def test_ui_with_only_namespace_rights_shows_pods_and_a_rights_warning(
 
 
 @needs_assets
-@pytest.mark.processes
 def test_shipped_cli_cluster_role_is_enough_for_ui(account, tmp_path: Path) -> None:
     rules = yaml.safe_load((REPO / "deploy/cli-role.yaml").read_text())["rules"]
     page, notes = _page_and_notes(tmp_path, account("cli", rules, everywhere=True))

@@ -44,9 +44,7 @@ SCHEDULER_ROUNDS = 200
 
 def main() -> int:
     """0 if every promise was kept, 1 if not, 2 if programs are missing, 130 if it was interrupted."""
-    parser = argparse.ArgumentParser(
-        prog="python -m support.soak", description="Break what is around ganger."
-    )
+    parser = argparse.ArgumentParser(prog="support.soak", description="Break what is around ganger.")
     parser.add_argument("only", nargs="?", choices=SCENARIOS, help="one scenario instead of all")
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--minutes", type=float, help=f"how long all of it takes; default: {MINUTES}")

@@ -1,8 +1,7 @@
-"""What every run of the tests has: Hypothesis profiles, a time limit, and no test of PostgreSQL, in a
-browser, of a real kube-apiserver or with helm skipped unseen in CI.
+"""What every run of the tests has: Hypothesis profiles, a time limit, the mark `slow`, and no test of
+PostgreSQL, in a browser, of a real kube-apiserver or with helm skipped unseen in CI.
 
-Loaded by `-p support.suite.plugins` (pyproject.toml). The profile is `ci` where the variable CI is set, else
-`dev`; HYPOTHESIS_PROFILE names another one. Only `soak` draws fresh examples.
+Loaded by `-p support.suite.plugins` (pyproject.toml). Only HYPOTHESIS_PROFILE=soak draws fresh examples.
 """
 
 import gc
@@ -18,27 +17,25 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
-from support.suite.rounds import IN_CI, rounds
+from support.suite.rounds import SIZE, rounds
 
 # Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
 settings.register_profile(
-    "dev",
-    max_examples=10,
+    "seeded",
+    max_examples=rounds(10, full=100),
     deadline=None,
     derandomize=True,
     database=None,
     print_blob=True,
     suppress_health_check=[HealthCheck.too_slow],
 )
-settings.register_profile("ci", settings.get_profile("dev"), max_examples=100)
-_SEEDED_PROFILE = rounds("dev", ci="ci")
-settings.register_profile("soak", settings.get_profile(_SEEDED_PROFILE), derandomize=False)
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or _SEEDED_PROFILE)
+settings.register_profile("soak", settings.get_profile("seeded"), derandomize=False)
+settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or "seeded")
 # Hypothesis also draws the constants of all modules that are imported so far, and has no setting for that.
 # The examples of a seed would then depend on the tests that the same process has run before.
 providers._get_local_constants = lambda: providers._local_constants
 
-os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, ci=1800)))  # seconds for each test
+os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, full=1800)))  # seconds for each test
 
 MEMORY = "/dev/shm"
 
@@ -119,24 +116,28 @@ def pytest_configure(config: pytest.Config) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)
     gc.set_threshold(50_000)  # as the command and the server do
     _use_memory_for_temp_files()
-    config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
-    config.addinivalue_line("markers", "slow: runs only in CI, or if it is chosen by name")
-    if IN_CI:
+    config.addinivalue_line("markers", "slow(one_in, ci_one_in): smaller runs leave out cases of this test")
+    if SIZE != "few":
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
+
+
+def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bool:
+    """The first case always runs, except in `make test` if the mark has no `one_in`."""
+    step = rounds(one_in, ci=ci_one_in, full=1)
+    return step > 0 and number % step == 0
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out `slow` tests and most cases of `sampled` tests, unless CI runs or tests were asked for."""
+    """Leave out cases of `slow` tests, unless tests were chosen by name."""
     is_chosen = config.getoption("keyword") or any("::" in word for word in config.args)
-    if IN_CI or is_chosen or config.getoption("--rewrite-golden", default=False):
+    if is_chosen or config.getoption("--rewrite-golden", default=False):
         return
     numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
     kept, left_out = [], []
     for item in items:
-        mark = item.get_closest_marker("sampled")
+        mark = item.get_closest_marker("slow")
         number = next(numbers[item.nodeid.partition("[")[0]])
-        is_left_out = item.get_closest_marker("slow") or (mark and number % mark.kwargs["every"])
-        (left_out if is_left_out else kept).append(item)
+        (kept if mark is None or _is_slow_case_run(number, **mark.kwargs) else left_out).append(item)
     config.hook.pytest_deselected(items=left_out)
     items[:] = kept

@@ -1,18 +1,18 @@
-"""Few rounds at one's desk, and all of them where the variable CI is set."""
+"""The three sizes of a run: `few` for `make test`, `ci` for `.ci/run`, and `full` for `make test-all`.
+
+The variable TEST_SIZE names the size. Without it, the size is `ci` if the variable CI is set, and else `few`.
+"""
 
 import os
-from collections.abc import Iterable
 from typing import TypeVar
 
 T = TypeVar("T")
 
-IN_CI = bool(os.environ.get("CI"))
+SIZE = os.environ.get("TEST_SIZE") or ("ci" if os.environ.get("CI") else "few")
+if SIZE not in ("few", "ci", "full"):
+    raise ValueError(f"TEST_SIZE is {SIZE!r}, but must be few, ci or full")
 
 
-def rounds(few: T, *, ci: T) -> T:
-    return ci if IN_CI else few
-
-
-def sample(cases: Iterable[T], *, every: int) -> list[T]:
-    """All `cases` in CI, else the first and then one in `every`."""
-    return list(cases)[:: rounds(every, ci=1)]
+def rounds(few: T, *, ci: T | None = None, full: T) -> T:
+    """Return the value for the size of this run. Without `ci`, CI does as much as `make test-all`."""
+    return {"few": few, "ci": full if ci is None else ci, "full": full}[SIZE]

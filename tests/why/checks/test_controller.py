@@ -38,7 +38,7 @@ QUEUED = {"kueue.x-k8s.io/queue-name": "gpus"}
 LATE = {"activeDeadlineSeconds": 5, "status": {"startTime": "2025-12-31T00:00:00Z"}}
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("objects", "code", "status", "started"),
     [

@@ -179,7 +179,7 @@ def _refused_count(finding):
 
 
 def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server, tmp_path):
-    randoms = {f"seed-{seed}": Random(seed) for seed in range(rounds(30, ci=200))}
+    randoms = {f"seed-{seed}": Random(seed) for seed in range(rounds(30, full=200))}
     for name, random in randoms.items():
         _prepare(server, name, list(_limit_ranges(random)), list(_quotas(random)))
     # Admission reads from caches, which get changes in order. When it knows the last one, it knows all.
@@ -206,7 +206,7 @@ def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server,
     assert wrong == []
     causes = ("quotaExceeded", "quotaNeedsResources", "limitRange", "invalidTemplate")
     every = {"created", "some created", *(f"creation.{cause}" for cause in causes)}
-    assert set(+outcomes) >= rounds({"created", "creation.quotaExceeded"}, ci=every), outcomes
+    assert set(+outcomes) >= rounds({"created", "creation.quotaExceeded"}, full=every), outcomes
 
 
 def test_predicted_pod_security_violations_match_the_api_server(server):
@@ -320,7 +320,7 @@ def test_whatif_refuses_the_new_objects_that_the_server_refuses(server):
 def test_whatif_accepts_the_same_cron_schedules_as_the_api_server(server):
     random, taken = Random(1), set()
     words = "* ? 0 1 6 7 12 13 23 24 31 32 59 60 +1 jan DEC sun Sat L x".split()
-    for _ in range(rounds(100, ci=600)):
+    for _ in range(rounds(100, full=600)):
         fields = ["*"] * 5
         parts = (random.choice(words) + random.choice("--//,") for _ in range(random.randint(1, 3)))
         fields[random.randrange(5)] = "".join(parts)[: None if random.random() < 0.1 else -1]

@@ -112,7 +112,7 @@ HELD = {
 }
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("objects", "words"), HELD.values(), ids=HELD)
 def test_queue_that_blocks_a_gang_is_reported_as_the_main_cause(objects, words):
     told = answer(objects, TRAIN, forks=20)

@@ -144,7 +144,7 @@ def ask(tmp_path):
     return findings
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("status", "events", "code", "words"),
     [
@@ -214,7 +214,7 @@ NO_SANDBOX = "FailedCreatePodSandBox"
 NO_DRIVER = "nvidia-container-cli: initialization error: nvml error: driver not loaded"
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("status", "said", "words"),
     [
@@ -279,7 +279,7 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
     assert "startup.imagePull" in ask([node(), *objects])
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("nodes", "resource", "code", "words"),
     [

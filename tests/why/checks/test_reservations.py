@@ -199,7 +199,7 @@ _STEPS = st.tuples(
 )
 
 
-@settings(max_examples=rounds(3, ci=100))
+@settings(max_examples=rounds(3, full=100))
 @given(steps=st.lists(_STEPS, min_size=2, max_size=6))
 def test_why_findings_match_the_reservations_in_random_clusters(new_log, steps):
     memory = GpuCluster(*nodes(3), holdAfter="10s", holdFactor=0, releaseShortGangAfter="15s")

@@ -29,7 +29,7 @@ from support.questions.remedies import starts_after
 from support.running.binding_world import BindingWorld
 from support.running.live_cluster import Live
 from support.stores.empty_store import open_new_store
-from support.suite.rounds import sample
+from support.suite.rounds import rounds
 
 DAY = DATA / "saved_clusters" / "day"
 
@@ -40,8 +40,9 @@ def harmless(told):
     return [e for e in told.would_help if e.proved and e.kind in kinds and not (e.evicts or e.loses)]
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
-@pytest.mark.parametrize("number", sample(range(4), every=4))
+@pytest.mark.parametrize("number", range(4))
 def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, policy, tmp_path):
     """The worker schedules all rivals, which the answer has only counted."""
     busy = BusyCluster(number, waiting=(1, 3)[number % 2], kueue=False)
@@ -77,7 +78,8 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.parametrize("number", sample(range(8), every=3))
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_path, capsys, monkeypatch):
     cluster = BusyCluster(number, waiting=40)
     job, saved = cluster.waiting[-1], cluster.save(tmp_path / "busy.json")
@@ -118,7 +120,7 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
     waits = {f"{row['team']}/{row['job']}": float(row["started"]) - float(row["submitted"]) for row in rows}
     long_waits = [key for key, seconds in waits.items() if seconds > 10]
     assert long_waits
-    for key in sample(long_waits, every=8):
+    for key in long_waits[:: rounds(8, full=1)]:
         now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
         at = {"position": recorded_day.log.position_at(now), "now": now}
         told = why_job(recorded_day, Ref.parse(f"Job/{key}"), budget=SearchBudget(None), **at)

@@ -14,7 +14,6 @@ from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.questions.asking import REPORTS
-from support.suite.rounds import sample
 
 WITH_COMMANDS = [
     "fragmented",
@@ -77,13 +76,15 @@ def plane(tmp_path_factory):
         yield server, folder
 
 
-@pytest.mark.parametrize("name", sample(sorted(each.name for each in REPORTS.glob("*/")), every=9))
+@pytest.mark.slow(one_in=9)
+@pytest.mark.parametrize("name", sorted(each.name for each in REPORTS.glob("*/")))
 def test_with_commands_lists_exactly_the_reports_with_remedy_commands(name, report):
     assert bool(report(name)[2]) == (name in WITH_COMMANDS)
 
 
+@pytest.mark.slow(one_in=8)
 @needs_assets
-@pytest.mark.parametrize("name", sample(WITH_COMMANDS, every=8))
+@pytest.mark.parametrize("name", WITH_COMMANDS)
 def test_running_commands_of_tested_remedy_gets_job_bound(name, report, plane):
     server, folder = plane
     objects, job, remedies = report(name)

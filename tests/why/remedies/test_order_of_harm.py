@@ -19,7 +19,7 @@ from support.questions.asking import REPORTS, answer, case_of, named_case, repor
 from support.questions.creating import thing
 from support.running.binding_world import BindingWorld
 from support.running.observed import refused
-from support.suite.rounds import rounds, sample
+from support.suite.rounds import rounds
 
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
 SAVED = {
@@ -41,7 +41,8 @@ def assert_harmless_first(remedies):
     assert others == sorted(others), [each.change for each in remedies]
 
 
-@pytest.mark.parametrize("name", sample(SAVED, every=4))
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("name", SAVED)
 def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
     with case_of(SAVED[name](), "Job/default/any") as case:
         for job in all_jobs(case.cluster, case.state, None):
@@ -50,7 +51,7 @@ def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
             )
 
 
-@settings(max_examples=rounds(8, ci=100), deadline=None)
+@settings(max_examples=rounds(8, full=100), deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
 def test_remedies_that_stop_pods_rank_last_in_random_clusters(used, asked):
     objects = [pod("train", gpu=asked)]

@@ -133,7 +133,7 @@ IN_QUEUE = job(ONE_GPU)
 IN_QUEUE["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("objects", "manifest", "starts", "stages"),
     [

@@ -67,7 +67,7 @@ def with_minimum(minimum):
     )
 
 
-@settings(max_examples=rounds(15, ci=100), deadline=None, suppress_health_check=list(HealthCheck))
+@settings(max_examples=rounds(15, full=100), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     uses=st.lists(st.sampled_from(["free", "cordoned", "notebook", "full"]), min_size=1, max_size=5),
     rivals=st.lists(st.tuples(st.integers(1, 4), st.sampled_from([4, 8])), max_size=2),

@@ -13,7 +13,6 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import SCENARIOS
 from support.questions.remedies import help_for, starts_after
-from support.suite.rounds import sample
 
 FILES = sorted(path for folder in ("cases", "conformance") for path in (SCENARIOS / folder).rglob("*.yaml"))
 DECISIONS = 400
@@ -52,9 +51,8 @@ def waiting(cluster: Cluster) -> list[tuple[str, str]]:
     return list(found)
 
 
-@pytest.mark.parametrize(
-    "path", sample(FILES, every=72), ids=lambda path: path.relative_to(SCENARIOS).as_posix()
-)
+@pytest.mark.slow(one_in=72)
+@pytest.mark.parametrize("path", FILES, ids=lambda path: path.relative_to(SCENARIOS).as_posix())
 def test_each_offered_remedy_starts_entity_waiting_at_end_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)
     cluster, clock = ended(store, scenario, scenario.name)

@@ -21,7 +21,6 @@ from support.questions.creating import CREATED, thing
 from support.running.live_cluster import Live
 from support.running.observed import added, observed, recorded, refused
 from support.running.record_writing import seen
-from support.suite.rounds import sample
 
 HISTORIES = {
     **{each.name: lambda name=each.name: added(*report(name)) for each in sorted(REPORTS.glob("*/"))},
@@ -40,7 +39,8 @@ def _codes(by_cause):
     return {each.ref.name: each.code for each in by_cause.refresh_jobs()}
 
 
-@pytest.mark.parametrize("name", sample(HISTORIES, every=13))
+@pytest.mark.slow(one_in=13)
+@pytest.mark.parametrize("name", HISTORIES)
 def test_jobs_by_cause_match_why_all_after_each_event(name, tmp_path, sqlite_store):
     live = Live(sqlite_store)
     at_once, later = JobsByCause(live.cluster), JobsByCause(live.cluster)

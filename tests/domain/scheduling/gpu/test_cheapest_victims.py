@@ -138,7 +138,7 @@ def jobs(draw):
     return found
 
 
-@settings(max_examples=rounds(60, ci=100))
+@settings(max_examples=rounds(60, full=100))
 @given(
     jobs(),
     st.sampled_from([2, 4, 8]),

@@ -98,7 +98,7 @@ def test_same_named_groups_of_two_gang_systems_get_distinct_keys(tmp_path: Path)
     assert groups_in(state) == {"train": ["v"], "train@coscheduling": ["c"]}
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("order", list(permutations(range(4))), ids=str)
 def test_native_pod_group_wins_name_clash_with_volcano_in_any_order(
     order: tuple[int, ...], tmp_path: Path
@@ -312,7 +312,7 @@ def test_failed_scheduling_event_count_becomes_attempt_count_in_why(tmp_path: Pa
     assert (told.attempts, told.summary) == (5, "no room")
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_relisting_unchanged_objects_appends_no_log_events(path: Path, tmp_path: Path) -> None:
     changes = read_changes(path)
@@ -360,7 +360,7 @@ def test_kai_subgroup_name_with_slash_or_space_is_sanitized() -> None:
     assert state.leaf_group_keys("CompositePodGroup", "default/g") == ["default/g.c_d"]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_group_membership_does_not_depend_on_observation_order(path: Path) -> None:
     changes, choose = read_changes(path), Random(path.stem)
