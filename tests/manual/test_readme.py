@@ -1,10 +1,16 @@
-"""The lines of the README run as they are printed, and print what it shows."""
+"""The lines of the README run as they are printed, and print what it shows.
+
+`make test-all` also runs them on the lowest versions that pyproject.toml allows, which pip downloads.
+"""
 
 import json
+import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -12,6 +18,7 @@ import pytest
 from support.commands.forking import search_path
 from support.paths import REPO
 from support.suite.golden import GoldenBlock
+from support.suite.rounds import rounds
 
 README = REPO / "README.md"
 TEXT = README.read_text(encoding="utf-8")
@@ -21,9 +28,25 @@ SET_UP, AUDIT, STATEFUL = (block for block in BLOCKS if not block.startswith("$ 
 SHOWN = [block.splitlines()[0] for block in BLOCKS if block.startswith("$ ")]
 
 
-def run(script: str, folder: Path) -> subprocess.CompletedProcess[str]:
+@pytest.fixture(scope="session", params=rounds(["locked"], ci=["locked"], full=["locked", "lowest"]))
+def venv(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A virtual environment with ganger, and with the locked or the lowest versions of its dependencies."""
+    if request.param == "locked":
+        return Path(sys.prefix)
+    folder, clone = tmp_path_factory.mktemp("lowest"), tmp_path_factory.mktemp("build") / "ganger"
+    shutil.copytree(REPO, clone, symlinks=True, ignore=shutil.ignore_patterns(".*", "tests", "__pycache__"))
+    project = tomllib.loads((REPO / "pyproject.toml").read_text())["project"]
+    allowed = [*project["dependencies"], *project["optional-dependencies"]["testing"]]
+    lowest = [each.replace(">=", "==") for each in allowed]
+    subprocess.run([sys.executable, "-m", "venv", folder], check=True)
+    subprocess.run([folder / "bin/pip", "install", "--quiet", clone, *lowest], check=True)
+    return folder
+
+
+def run(script: str, folder: Path, venv: Path) -> subprocess.CompletedProcess[str]:
     (folder / "examples").symlink_to(REPO / "examples")
-    environment = {"HOME": str(folder), "PATH": search_path(), "PYTHONPATH": str(REPO), "TZ": "UTC"}
+    path = search_path() if venv == Path(sys.prefix) else f"{venv}/bin:{os.environ['PATH']}"
+    environment = {"HOME": str(folder), "PATH": path, "TZ": "UTC"}
     return subprocess.run(
         ["bash", "-c", script], cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
@@ -31,19 +54,19 @@ def run(script: str, folder: Path) -> subprocess.CompletedProcess[str]:
 
 @pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.split()[2])
 def test_readme_output_blocks_match_actual_command_output(
-    line: str, tmp_path: Path, golden_block: GoldenBlock
+    line: str, tmp_path: Path, venv: Path, golden_block: GoldenBlock
 ) -> None:
-    done = run(line.removeprefix("$ "), tmp_path)
+    done = run(line.removeprefix("$ "), tmp_path, venv)
 
     assert done.returncode == (1 if " why " in line else 0), done.stderr
     golden_block(README, line, done.stdout)
 
 
-def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: Path) -> None:
+def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: Path, venv: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
     # A fork would not get the signal that the shell sends to its stand-in.
-    done = run(f"PATH={Path(sys.executable).parent}:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path)
+    done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path, venv)
 
     assert done.returncode == 0, done.stderr
     imported, *history = done.stdout.splitlines()
@@ -55,14 +78,31 @@ def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: P
 
 
 @pytest.mark.slow
-def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path) -> None:
-    """The environment of the tests stands in for the one that the first line installs."""
+def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
+    """`venv` stands in for the one that the first line installs."""
     _, test = STATEFUL.splitlines()
-    (tmp_path / ".testing").symlink_to(sys.prefix)
+    (tmp_path / ".testing").symlink_to(venv)
 
-    done = run(test, tmp_path)
+    done = run(test, tmp_path, venv)
 
     assert re.fullmatch(r"passed: \d+ clusters, [1-9]\d* events\n", done.stdout), done.stderr
+
+
+@pytest.mark.slow
+def test_readme_python_example_prints_what_its_comments_say(tmp_path: Path, venv: Path) -> None:
+    (example,) = re.findall(r"```python\n(.*?)```", TEXT, re.DOTALL)
+    (tmp_path / "example.py").write_text(example)
+
+    done = run("python example.py", tmp_path, venv)
+
+    assert done.stdout.splitlines() == re.findall(r"  # (.*)", example), done.stderr
+
+
+@pytest.mark.slow
+def test_mistyped_command_gets_a_suggestion(tmp_path: Path, venv: Path) -> None:
+    done = run("ganger wyh", tmp_path, venv)
+
+    assert (done.returncode, "'why'" in done.stderr) == (2, True), done.stderr
 
 
 def test_readme_opens_with_setup_commands() -> None:
