@@ -1,5 +1,5 @@
 # For `promtool test rules`.
-rule_files: [../../../examples/monitoring/alerts.yaml]
+rule_files: [../../examples/monitoring/alerts.yaml]
 tests:
   - name: only a cause that needs a change alerts, once for two servers, and also between two crashes
     interval: 1m

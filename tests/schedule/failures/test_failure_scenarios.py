@@ -42,10 +42,10 @@ class Situation(FailingCluster):
 
 
 @pytest.fixture
-def cluster_of(store):
+def cluster_of(sqlite_store):
     def make(nodes, *, evicts_others=False, **settings):
         return Situation(
-            EventLog(store, "failing"), nodes, GpuPolicy(**settings), evicts_others=evicts_others
+            EventLog(sqlite_store, "failing"), nodes, GpuPolicy(**settings), evicts_others=evicts_others
         )
 
     return make
