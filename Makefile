@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test pytest test-quick test-nodes lint format bench soak docs pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-all test-nodes lint format bench soak docs pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -34,14 +34,14 @@ demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang h
 demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.real_cluster.two_jobs
 
-test: .venv/dev ## run the tests; CI=true runs all of them, and lint; ARGS=-x goes to pytest
+test: .venv/dev ## run the quick tests, as before each commit; ARGS=-x goes to pytest
 	@$(MAKE) --no-print-directory --jobs=2 --keep-going $(if $(CI),lint) pytest
 
 pytest: .venv/collected
 	$(PYTEST) $(ARGS)
 
-test-quick: .venv/dev ## run the tests that start no process; ARGS as above
-	$(PYTEST) -m 'not processes' $(ARGS)
+test-all: ## run .ci/run with all rounds, seeds and recordings, as before a release; ARGS as above
+	@TEST_SIZE=full .ci/run
 
 # $(origin): only the command line can name a cluster, never a variable that the shell happens to have.
 given = $(if $(findstring command line,$(origin $1)),$2='$($1)')
@@ -65,7 +65,7 @@ soak: .venv/dev ## kill, pause and overload servers for ten minutes; ONLY=kills 
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.soak $(ONLY) $(MINUTES:%=--minutes=%) $(ROUNDS:%=--rounds=%) $(SEED:%=--seed=%)
 
 docs: .venv/dev ## write the generated parts of the manual, and the outputs of its examples
-	$(VENV_PYTHON) -m pytest tests/manual -m 'not slow' --rewrite-golden $(ARGS)
+	$(VENV_PYTHON) -m pytest tests/manual -k 'not stateful_test' --rewrite-golden $(ARGS)
 
 pictures: .venv/dev ## take the pictures of the web page for the docs; needs Chromium
 	@PYTHONPATH=tests $(VENV_PYTHON) -m support.pages.pictures

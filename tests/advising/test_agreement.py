@@ -29,7 +29,7 @@ def _first_refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
     ]
 
 
-@pytest.mark.slow(one_in=21)
+@pytest.mark.slow(one_in=21, ci_one_in=2)
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.relative_to(RECORDINGS).as_posix())
 def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_path: Path) -> None:
     disagreements = []
@@ -42,6 +42,7 @@ def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_p
     assert disagreements == []
 
 
+@pytest.mark.slow
 def test_why_shows_scheduler_message_and_own_finding_for_refused_pods(tmp_path: Path) -> None:
     count = agreed = 0
     for path in NATIVE:
@@ -58,6 +59,7 @@ def test_why_shows_scheduler_message_and_own_finding_for_refused_pods(tmp_path: 
     assert (count, agreed) == (47, 43)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("seconds", "agrees"),
     [

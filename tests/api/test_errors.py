@@ -41,6 +41,7 @@ def test_405_response_lists_valid_methods_in_the_allow_header(api: Api) -> None:
     assert api.client.patch(f"{GANGER_V1}/queue").headers["allow"] == "GET"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("content_type", "body", "expected"),
     [
@@ -244,7 +245,7 @@ def test_unexpected_exception_returns_500_without_its_message(
     assert "secret" not in message
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("before", ["", "/clusters/default"])
 @pytest.mark.parametrize(
     ("path", "code"),

@@ -87,6 +87,7 @@ def test_position_bounds_select_exactly_among_events_with_one_timestamp(waited):
     assert (item["position"], item["text"]) == (20, "3 Pods were created")
 
 
+@pytest.mark.slow
 def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
     cluster = api.served.cluster
     high = {

@@ -141,6 +141,7 @@ def test_unknown_event_returns_404_and_writes_to_events_405(
     assert told.refused(method, path) == answer
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("query", "code"),
     [

@@ -27,6 +27,7 @@ def _types(body: Any) -> list[str]:
     return [item["event"]["type"] for item in body["items"]]
 
 
+@pytest.mark.slow(one_in=2)
 def test_why_queue_and_history_track_gang_from_unschedulable_to_deleted(rejected: Api) -> None:
     api = rejected
     assert api.get(f"{GANG}/why")["lane"] == "backoff"
@@ -140,6 +141,7 @@ def test_unchanged_history_returns_304_for_a_matching_etag(rejected: Api) -> Non
     assert rejected.client.get(path, headers={"If-None-Match": tag}).status_code == 200
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", ["at", "since", "until"])
 def test_invalid_time_in_history_query_is_reported_by_parameter_name(rejected: Api, name: str) -> None:
     assert rejected.refused("GET", f"{GANG}/history?{name}=x")[2].startswith(f'{name}: Invalid value: "x"')
@@ -166,7 +168,7 @@ def test_why_route_accepts_kubectl_aliases_of_a_kind(rejected: Api, kind: str) -
     assert rejected.get(f"{GANGER_V1}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api) -> None:
     assert rejected.get(f"{GANG}/why?at=3")["verdict"] == "Gated"
     brief = rejected.get(f"{GANG}/why?level=0")
@@ -193,6 +195,7 @@ def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api
     assert rejected.get(f"{GANGER_V1}/nodes/n1/why")["object"]["name"] == "n1"
 
 
+@pytest.mark.slow(one_in=2)
 def test_why_lists_remedies_unless_the_deadline_is_zero(rejected: Api) -> None:
     told = rejected.get(f"{GANG}/why?deadline=50")
     assert {"change": "lower minCount to 1", "from": "2", "to": "1"}.items() <= told["wouldHelp"][0].items()
@@ -255,6 +258,7 @@ def test_repeated_attempt_refers_to_the_first_attempt_for_its_findings(api: Api)
     assert decision["findings"] == (first if repeated else None)
 
 
+@pytest.mark.slow(one_in=2)
 def test_state_route_matches_object_lists_queue_and_log_head(rejected: Api) -> None:
     api = rejected
     state = api.get(f"{GANGER_V1}/state")

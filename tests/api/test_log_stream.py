@@ -78,6 +78,7 @@ def test_log_route_filters_by_subject_and_rejects_a_malformed_one(api: Api) -> N
     assert api.refused("GET", f"{GANGER_V1}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("subjects", [(), ("Pod/default/a", "PodGroup/default/g", "Node/y")])
 @pytest.mark.parametrize("types", [("PodAdded",), ("NodeAdded", "PodAdded", "NodeAdded"), ("PodEvicted",)])
 def test_log_pages_filtered_by_type_have_each_matching_event_once(

@@ -131,6 +131,7 @@ def test_events_redacted_for_a_tenant_validate_against_the_schema(
     assert _event_errors(document, items) == []
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     "change",
     [{"type": "PodBound"}, {"type": "Unknown"}, {"payload": {"at": 1}}, {"position": "1"}],
@@ -251,6 +252,7 @@ def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPa
     return models
 
 
+@pytest.mark.slow
 def test_a_generated_client_reads_an_attempt_with_its_types(
     api: Api, document: Json, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -30,6 +30,7 @@ def test_since_and_until_accept_a_duration_with_or_without_minus(hourly: Api, ro
     assert answer.text == hourly.client.get(f"{GANGER_V1}/{route}?since=-150m&until=-30m").text
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("route", [*ROUTES, "disagreements"])
 def test_invalid_until_returns_400_naming_the_parameter_and_format(hourly: Api, route: str) -> None:
     code, _, said = hourly.refused("GET", f"{GANGER_V1}/{route}?since=2h&until=2x")
@@ -50,6 +51,7 @@ def test_diff_route_requires_the_since_parameter(hourly: Api) -> None:
     assert hourly.refused("GET", f"{GANGER_V1}/diff")[2] == "since: Required value (its other name is from)"
 
 
+@pytest.mark.slow
 def test_the_chart_of_a_page_takes_since_and_until(hourly: Api) -> None:
     def window(page: str) -> list[str]:
         return re.findall(r'data-(?:begin|end)-us="(\d+)"', page)

@@ -48,6 +48,7 @@ def test_worker_started_before_the_recorder_schedules_nothing(api: Api) -> None:
     assert log.head().position == 3
 
 
+@pytest.mark.slow
 def test_pages_and_queue_route_warn_of_a_recording_gap(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, pod("p"))
     before = record.cluster.position

@@ -57,6 +57,7 @@ def test_whatif_route_compares_outcomes_with_and_without_the_remedy(api: Api, at
     assert api.served.cluster.log.head() == head
 
 
+@pytest.mark.slow
 def test_each_remedy_links_to_a_page_with_its_simulated_effects(api: Api, at: int) -> None:
     pages = _whatif_pages(api, f"/ui{GANG}?at={at}")
     assert "train starts after 30s instead of after 150m." in pages["raisePriority"]
@@ -76,6 +77,7 @@ def test_wait_remedy_has_no_whatif_link_and_changes_nothing(api: Api, at: int) -
     assert "Waiting changes nothing: train starts after 150m." in Page(api.client.get(f"/ui{path}").text).text
 
 
+@pytest.mark.slow
 def test_simulated_extra_node_goes_to_the_job_ahead_in_the_queue(api: Api, at: int) -> None:
     """`train` is ahead of `last`, and gets the new node."""
     refused = next(each.position for each in api.served.cluster.log.read(at) if b"last-b" in each.line) + 1
@@ -84,7 +86,7 @@ def test_simulated_extra_node_goes_to_the_job_ahead_in_the_queue(api: Api, at: i
     assert "last starts at once" not in text
 
 
-@pytest.mark.slow(one_in=12)
+@pytest.mark.slow(one_in=12, ci_one_in=3)
 @pytest.mark.parametrize(
     "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
 )
@@ -120,6 +122,7 @@ def test_simulation_stops_at_its_event_limit_and_reports_it(
     assert "reached its limit" in text
 
 
+@pytest.mark.slow
 def test_pages_reuse_the_cached_remedy_search_of_the_why_route(
     api: Api, at: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

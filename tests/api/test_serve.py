@@ -15,7 +15,7 @@ from support.objects.build import group, node, pod
 from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
     tmp_path: Path, location: str
 ) -> None:
@@ -45,6 +45,7 @@ def test_pending_gang_survives_a_server_kill_and_is_bound_after_restart(
         assert server.stop() == 0
 
 
+@pytest.mark.slow
 def test_acknowledged_writes_survive_a_server_kill(tmp_path: Path) -> None:
     acknowledged: dict[str, str] = {}
     enough = threading.Event()
@@ -91,7 +92,7 @@ def test_sigterm_right_after_startup_stops_the_server_with_exit_0(tmp_path: Path
             process.kill()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_signal_stops_the_server_cleanly_despite_an_open_log_stream(tmp_path: Path, number: int) -> None:
     with serving(tmp_path) as server:
@@ -117,6 +118,7 @@ def test_allowed_host_option_admits_only_those_hosts_and_localhost(tmp_path: Pat
     assert list(codes.values()) == [200, 200, 200, 403]
 
 
+@pytest.mark.slow
 def test_no_worker_server_leaves_scheduling_to_a_separate_ganger_run(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
         server.post(NODES, node("n"))
@@ -130,6 +132,7 @@ def test_no_worker_server_leaves_scheduling_to_a_separate_ganger_run(tmp_path: P
         assert outcomes[:3] == ["user", "user", "scheduler"]
 
 
+@pytest.mark.slow
 def test_corrupt_log_makes_serve_exit_2_naming_the_position(tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as server:
         server.post(NODES, node("n1"), node("n2"), node("n3"))

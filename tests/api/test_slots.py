@@ -66,6 +66,7 @@ SHORT = [
 ]
 
 
+@pytest.mark.slow
 def test_without_a_free_slot_slow_routes_return_429_and_fast_ones_200(api: Api) -> None:
     api.post(NODES, node("n"))
     api.post(GROUPS, group("g", min_count=1))
@@ -111,6 +112,7 @@ def test_second_slow_request_gets_429_while_the_only_slot_is_busy(
     assert api.client.post(f"{GANGER_V1}/replay").status_code == 200
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("known_by", ["token", "address"])
 def test_slow_requests_of_one_user_leave_a_slot_for_another_user(
     api: Api, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, known_by: str

@@ -32,6 +32,7 @@ def test_serve_refuses_to_start_with_unsafe_or_invalid_access_options(
     assert not list(folder.iterdir())
 
 
+@pytest.mark.slow
 def test_tenant_cli_needs_ca_and_token_and_only_reads_its_namespace(
     ganger: Ganger, memory_cluster: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

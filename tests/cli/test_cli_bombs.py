@@ -50,7 +50,10 @@ def refusal(folder: Path, *words: str) -> str:
     return told.stderr
 
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits address space")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(sys.platform != "linux", reason="only Linux limits address space"),
+]
 
 
 @pytest.mark.parametrize(
@@ -62,7 +65,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limi
         pytest.param(["log", "import"], [b"\n" * MIB] * 3000, id="lines without anything"),
     ],
 )
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     tmp_path: Path, command: list[str], pieces: Sequence[bytes]
 ) -> None:
@@ -73,7 +76,7 @@ def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(
     ("pack", "names", "text"),
     [
@@ -90,7 +93,7 @@ def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, 
     assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("command", "pieces", "text"),
     [

@@ -135,7 +135,7 @@ def test_dump_command_repeats_connection_flags_but_hides_the_token(plugin: Plugi
     assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=11)
 @pytest.mark.parametrize(
     "form",
     [
@@ -195,6 +195,7 @@ def test_a_token_without_tls_to_another_machine_is_warned_of(
     assert server.requests[0].headers.get("authorization") == (f"Bearer {token}" if token else None)
 
 
+@pytest.mark.slow
 def test_commands_on_files_and_stores_do_not_import_urllib3(
     memory_cluster: MemoryCluster, folder: Path
 ) -> None:
@@ -208,6 +209,7 @@ def test_commands_on_files_and_stores_do_not_import_urllib3(
     assert done.stdout.splitlines()[-1] == "False False"
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "flags",
     [

@@ -55,6 +55,7 @@ def test_custom_kinds_load_from_flag_environment_or_library_argument(ganger, mon
     assert explains_custom_job(ganger(*asked))
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("workers", "code", "text"), [(2, 0, "would start"), (3, 1, "1 of its 3 Pods")])
 @pytest.mark.parametrize("source", ["file", "store"])
 def test_whatif_simulates_the_pods_of_a_declared_custom_job(ganger, source, workers, code, text):
@@ -124,6 +125,7 @@ def test_a_dump_has_the_declaration_and_no_secret(ganger, server, folder):
     assert explains_custom_job(ganger("why", "wren", "-f", "d.json"))
 
 
+@pytest.mark.slow
 def test_record_stores_kind_declarations_and_updates_them_on_restart(ganger, server, folder):
     with closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
         recorder.start(*KINDS)

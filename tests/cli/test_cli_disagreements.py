@@ -142,6 +142,7 @@ def test_disagreement_explained_by_a_race_is_counted_but_not_listed(
     assert _listed(ganger) == {"items": [], "explained": 1, "more": False}
 
 
+@pytest.mark.slow
 def test_disagreements_are_filtered_by_name_since_until_and_limit(ganger: Ganger, record: Advising) -> None:
     _, middle, _ = (str(record.see(refused(pod(name)))[0].snapshot) for name in "abc")
 

@@ -82,6 +82,7 @@ def test_a_context_that_does_not_exist_is_an_error(ganger: Ganger, folder: Path)
     assert told == f"error: there is no context 'dev' in {file}: choose one with --context NAME (prod)"
 
 
+@pytest.mark.slow
 def test_printed_command_runs_in_kubectl_and_dumps_nodes_pods_and_groups(
     ganger: Ganger, folder: Path
 ) -> None:

@@ -118,6 +118,7 @@ def test_log_export_to_a_full_device_reports_that_the_disk_is_full(ganger):
     assert ganger.error("log", "export", "/dev/full").startswith("error: /dev/full: the disk is full")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("trace")
 def test_a_simulation_that_fails_leaves_no_cluster(ganger):
     ganger.out("db", "upgrade")

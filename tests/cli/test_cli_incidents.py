@@ -31,6 +31,7 @@ def two_gangs(folder: Path) -> MemoryCluster:
     return memory_cluster.wait(60)
 
 
+@pytest.mark.slow
 def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
     two_gangs: MemoryCluster, ganger: Ganger
 ) -> None:

@@ -176,6 +176,7 @@ def test_the_plugin_has_its_name_in_help_and_errors(
     assert "store a.db does not exist" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_kubectl_finds_the_plugin(folder: Path) -> None:
     with serving(folder, "--no-worker") as server:
         server.post("/api/v1/nodes", *NODES)

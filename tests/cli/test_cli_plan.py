@@ -52,6 +52,7 @@ def test_plan_uses_recorded_nodes_unless_a_goal_varies_their_number(ganger, fold
     assert " ".join(" ".join(lines).split()).endswith("number of nodes is in service for the whole run.")
 
 
+@pytest.mark.slow
 def test_plan_shows_recorded_waits_beside_runs_and_leaves_store_unchanged(ganger, folder, trace):
     ganger("simulate", trace, "--policy", "gpu")
     before = (folder / "ganger.db").read_bytes()
@@ -102,6 +103,7 @@ def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     )
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "error"),
     [
@@ -212,6 +214,7 @@ def apply_and_run(ganger, folder, *items):
     assert ganger("run", "--until-settled", "--virtual-time").code == 0
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("goal", "services"), [("max=1d", 1), ("mean=1m", 4)])
 def test_goal_needs_nodes_for_already_running_pods_too(ganger, folder, goal, services):
     nodes = (node(f"n{each}", gpu=8) for each in range(6))

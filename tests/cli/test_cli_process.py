@@ -17,6 +17,8 @@ from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked, python
 from support.objects.build import Manifest, node, pod
 
+pytestmark = pytest.mark.slow
+
 MAIN = ["-c", "from ganger.cli.main import main; main()"]
 PYTHON = [sys.executable, *MAIN]
 ROOT = Path(__file__).resolve().parents[2]
@@ -60,7 +62,6 @@ def as_yaml(*manifests: Manifest) -> str:
     return yaml.safe_dump_all(manifests)
 
 
-@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("words", "code", "out", "err"),
     [
@@ -116,7 +117,6 @@ def test_sqlite_url_and_file_path_open_the_same_store(folder: Path) -> None:
     assert call("--store", "by-url.db", "get", "no", "-o", "name").stdout == "node/n1\n"
 
 
-@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("closing", "words", "code"),
     [
@@ -144,7 +144,6 @@ def test_closed_stdin_stdout_or_stderr_does_not_crash_a_command(
     assert "a bug in ganger" not in done.stderr
 
 
-@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("words", [["log", "export"], ["history", "pg", "big"], ["get", "pods"]])
 def test_broken_output_pipe_exits_141_without_an_error_message(
     memory_cluster: MemoryCluster, words: list[str]
@@ -161,7 +160,6 @@ def test_broken_output_pipe_exits_141_without_an_error_message(
     pipe.stderr.close()
 
 
-@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("number", "code"),
     [pytest.param(signal.SIGINT, 130, id="Ctrl-C"), pytest.param(signal.SIGTERM, 0, id="SIGTERM")],
@@ -233,7 +231,6 @@ def test_completion_prints_a_script_for_bash_zsh_and_fish(folder: Path, shell: s
     assert "_GANGER_COMPLETE" in call("completion", shell).stdout
 
 
-@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("words", "last", "found"),
     [
@@ -279,7 +276,6 @@ OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
 
 
-@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "spared"),
     [

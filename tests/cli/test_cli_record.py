@@ -23,6 +23,8 @@ from support.objects.build import group, node, pod
 from support.stores.postgres import Postgres
 from support.stores.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def server() -> Iterator[ChangingApiServer]:
@@ -105,7 +107,6 @@ def test_record_with_serve_exposes_newly_recorded_pods_over_http(
     assert recorder.stop() == 0
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("postgres")
 def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Path, ganger: Ganger) -> None:
     with closing(Postgres(fsync="off")) as postgres, postgres.database() as location:
@@ -121,7 +122,6 @@ def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Pa
             assert recorder.stop() == 0
 
 
-@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("options", ["", "--serve --port 0"])
 def test_record_exits_2_when_the_cluster_is_replaced(
     recorder: RecordProcess, server: ChangingApiServer, options: str

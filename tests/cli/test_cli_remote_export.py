@@ -24,6 +24,8 @@ from support.running.threaded_server import listening, serving
 from support.running.tokens import token_of, write_tokens
 from support.stores.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 @contextmanager
 def application_of(memory_cluster: MemoryCluster) -> Iterator[ASGIApp]:
@@ -37,6 +39,7 @@ def files_in(folder: Path) -> set[str]:
     return {each.name for each in folder.iterdir() if not each.name.startswith("ganger.db")}
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
 def test_export_from_a_server_equals_the_export_from_its_store(

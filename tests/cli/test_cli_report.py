@@ -28,6 +28,7 @@ def test_report_from_a_dump_warns_that_deleted_jobs_are_missing(ganger):
     assert "deleted jobs and deleted Pods are missing" in printed.err
 
 
+@pytest.mark.slow
 def test_a_store_and_a_server_give_the_same_report(ganger, folder):
     ganger("log", "import", LENT)
     asked = "report", "--by", "job", "--until", "2099-01-01", "-o"

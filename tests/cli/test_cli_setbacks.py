@@ -34,6 +34,7 @@ def stage_paused_hold(log):
     return cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("stage", "words"),
     [

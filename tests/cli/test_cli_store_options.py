@@ -101,6 +101,7 @@ def test_kubectl_plugin_requires_a_stores_cluster_flag_before_the_command(
     assert "put --cluster before the command" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_ui_shows_a_store_and_changes_nothing(
     ganger: Ganger, memory_cluster: MemoryCluster, folder: Path
 ) -> None:

@@ -15,6 +15,7 @@ MANIFESTS = yaml.safe_dump_all(
 )
 
 
+@pytest.mark.slow
 def test_apply_run_why_delete_and_replay_work_on_each_database(location: str, ganger: Ganger) -> None:
     store = ("--store", location)
 
@@ -50,6 +51,7 @@ def test_a_log_keeps_its_hash_in_another_database(postgres_url: str, ganger: Gan
     assert ganger.out("--store", postgres_url, "replay") == ganger.out("replay")
 
 
+@pytest.mark.slow
 def test_forks_log_windows_and_redaction_work_on_postgres(
     postgres_url: str, ganger: Ganger, folder: Path
 ) -> None:

@@ -225,6 +225,7 @@ def test_unmodified_fixture_log_imports_and_replays(events: Events) -> None:
         assert {event["type"] for event in events} >= {"PodEvicted", "PodNominated", "CompositePodGroupAdded"}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("number", range(9, FORMAT))
 def test_a_window_that_an_earlier_release_exported_is_replayed(number: int, tmp_path: Path) -> None:
     """Before FORMAT is raised, export a window with `log export --since` and put it beside this file."""

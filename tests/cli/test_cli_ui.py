@@ -19,6 +19,7 @@ from support.stores.waiting import wait_for
 SAVED = str(REPO / "examples" / "clusters" / "kueue-lent.json")
 
 
+@pytest.mark.slow
 def test_ui_shows_a_dump_read_only_as_of_the_time_it_was_saved(tmp_path: Path) -> None:
     with running_ui(tmp_path, "-f", SAVED) as process, client_of(process) as client:
         read, told = process.stderr.readline(), process.stderr.readline()
@@ -60,6 +61,7 @@ def test_signal_while_ui_reads_stdin_leaves_no_temporary_files(tmp_path: Path) -
         assert stop(process) == 130
 
 
+@pytest.mark.slow
 def test_ui_follows_one_namespace_of_a_running_cluster_read_only(tmp_path: Path) -> None:
     with ChangingApiServer().running() as server:
         server.put(NODE, node("n1"))
@@ -81,6 +83,7 @@ def test_ui_follows_one_namespace_of_a_running_cluster_read_only(tmp_path: Path)
             assert stop(process) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("only", "proved"), [([], True), (["-n", "default"], False)])
 def test_no_remedy_is_tested_without_the_pods_of_other_namespaces(tmp_path, only, proved) -> None:
     with ChangingApiServer().running() as server:

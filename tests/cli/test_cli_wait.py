@@ -104,6 +104,7 @@ def pod_for(name):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec_of({"cpu": "40"})}
 
 
+@pytest.mark.slow
 def test_why_wait_polls_a_server_until_the_pod_starts(tmp_path):
     with serving(tmp_path) as server:
         server.post("/api/v1/nodes", NODE)
@@ -117,6 +118,7 @@ def test_why_wait_polls_a_server_until_the_pod_starts(tmp_path):
             assert process.wait() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGSTOP])
 def test_wait_fails_if_the_server_stops_answering(tmp_path, monkeypatch, stop):
     monkeypatch.setattr(waiting, "ANSWER_TIMEOUT_S", 0.3)

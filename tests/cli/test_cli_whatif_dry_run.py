@@ -344,6 +344,7 @@ def test_python_library_supports_server_dry_run(plane):
             cluster.whatif(REFUSED["a probe without a handler"], dry_run="server")
 
 
+@pytest.mark.slow
 def test_no_dry_run_note_appears_only_if_job_would_start_on_a_real_cluster(ganger):
     Path("cluster.yaml").write_text(yaml.safe_dump(node("a", cpu=16)))
     ganger("apply", "-f", "cluster.yaml")

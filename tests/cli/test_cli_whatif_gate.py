@@ -52,6 +52,7 @@ def ask(ganger):
     return run
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("manifests", "code", "first"),
     [

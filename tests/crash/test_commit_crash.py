@@ -142,7 +142,7 @@ def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
     store.close()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_repeatedly_killed_workers_eventually_bind_all_pods(location: str, killer: Killer) -> None:
     """Each worker gets a little further than the last and is killed, too; the work is done in the end."""
     store = open_store(location, create=False, durable=False)

@@ -38,6 +38,7 @@ def _parsed(words: list[str]) -> dict[str, Any]:
     return context.params
 
 
+@pytest.mark.slow(one_in=3)
 @each_variant
 def test_container_ports_and_probes_match_the_command_arguments(folder: Path, tmp_path: Path) -> None:
     mount_certificate(tmp_path)
@@ -117,6 +118,7 @@ def test_two_schedulers_replace_the_recorder() -> None:
     assert (spec["replicas"], spec["strategy"]["type"]) == (2, "Recreate")
 
 
+@pytest.mark.slow(one_in=3)
 @each_variant
 def test_documented_kustomize_overlay_builds_and_sets_the_image(folder: Path, tmp_path: Path) -> None:
     _write_overlay(OVERLAY, folder, tmp_path)
@@ -129,6 +131,7 @@ def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path:
     assert [restored in each["env"] for _, each in containers(tmp_path)] == [True, True]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("folder", "patch"),
     [(POSTGRESQL, ""), (SCHEDULER, ""), (SQLITE, OPENSHIFT)],

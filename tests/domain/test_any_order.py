@@ -30,6 +30,7 @@ def worst_case(request, nodes, rivals):
     return min(outcomes())
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(amounts(1, 4), st.lists(amounts(0, 6), min_size=1, max_size=4), st.data())
 def test_places_left_never_exceeds_brute_force_worst_case_of_rival_pods(asked, rivals, data):

@@ -17,9 +17,10 @@ from support.running.api_world import GANGER_V1, PODS
 from support.running.tokens import token_of, write_tokens
 from support.stores.waiting import wait_for
 
-pytestmark = pytest.mark.skipif(
-    not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not (shutil.which("curl") and shutil.which("jq")), reason="it needs curl and jq"),
+]
 
 FIRST_GANG = REPO / "docs" / "first-gang.md"
 AUDIT = REPO / "docs" / "audit.md"

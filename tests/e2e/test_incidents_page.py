@@ -4,9 +4,13 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from support.commands.forking import search_path
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
+
+pytestmark = pytest.mark.slow
 
 PAGE = REPO / "docs" / "incidents.md"
 

@@ -14,6 +14,8 @@ from support.commands.serving import TIMEOUT_S, Server, serving
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import FILE
 
+pytestmark = pytest.mark.slow
+
 KUBECTL = Path(sys.executable).with_name("kubectl")
 
 
@@ -116,7 +118,6 @@ def test_kubectl_apply_wait_watch_and_delete_work_for_a_gang(kubectl: Kubectl) -
     assert kubectl("get pods") == "No resources found in default namespace."
 
 
-@pytest.mark.slow
 def test_kubectl_cordon_taint_edit_patch_and_replace_update_objects(kubectl: Kubectl) -> None:
     kubectl.write("m.yaml", node("m1"), pod("q"))
     kubectl("create -f m.yaml")
@@ -175,7 +176,6 @@ def test_kubectl_create_and_drain_work_with_protobuf_requests(kubectl: Kubectl) 
     assert kubectl("get pods --namespace=lab") == "No resources found in lab namespace."
 
 
-@pytest.mark.slow
 def test_kubectl_applies_and_queries_volume_and_dra_objects(tmp_path: Path) -> None:
     with serving(tmp_path) as server:
         kubectl = Kubectl(tmp_path, server)

@@ -8,6 +8,8 @@ from examples.racks.nodes import nodes
 from support.commands.walkthrough import CommandResult, not_printed, run_page
 from support.paths import REPO
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
@@ -15,14 +17,12 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
     return run_page(page, tmp_path_factory.mktemp("racks"), "racks", "traces")
 
 
-@pytest.mark.slow
 def test_racks_example_commands_exit_with_documented_codes(told: list[CommandResult]) -> None:
     noes = [each.command for each in told if each.code != 0]
     assert noes == ["ganger why compositepodgroup/wide --level 2", "ganger why podgroup/wide-0-workers"]
     assert {each.code for each in told} == {0, 1}
 
 
-@pytest.mark.slow
 def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[CommandResult]) -> None:
     labels = {each["metadata"]["name"]: each["metadata"]["labels"] for each in nodes()}
     (table,) = [each.output for each in told if each.command == "ganger get pods -o wide"]

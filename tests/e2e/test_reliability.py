@@ -13,6 +13,8 @@ from support.soak.clients import watching, writing
 from support.soak.harness import Harness
 from support.suite.rounds import rounds
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def harness(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Harness]:
@@ -26,7 +28,6 @@ def test_killed_server_loses_no_acknowledged_write(harness: Harness) -> None:
     assert harness.figures.broken == []
 
 
-@pytest.mark.slow
 def test_other_replica_accepts_writes_while_leader_process_is_paused(
     harness: Harness, postgres_url: str
 ) -> None:
@@ -42,7 +43,6 @@ def test_other_replica_accepts_writes_while_leader_process_is_paused(
 
 
 @pytest.mark.parametrize("outage", [outages.refuse, outages.be_read_only])
-@pytest.mark.slow
 def test_scheduling_and_watches_resume_after_postgresql_outage(
     harness: Harness, postgres_url: str, outage: outages.Outage
 ) -> None:
@@ -55,7 +55,6 @@ def test_scheduling_and_watches_resume_after_postgresql_outage(
     assert harness.figures.broken == []
 
 
-@pytest.mark.slow
 def test_malformed_requests_do_not_disrupt_concurrent_writers(harness: Harness) -> None:
     acknowledged = Acknowledged()
     with harness.serving("ganger.db") as server, writing(server, acknowledged, harness.random):
@@ -64,7 +63,6 @@ def test_malformed_requests_do_not_disrupt_concurrent_writers(harness: Harness) 
     assert harness.figures.broken == acknowledged.defects == []
 
 
-@pytest.mark.slow
 def test_health_probes_are_answered_during_expensive_queries(harness: Harness) -> None:
     starve.run(harness, pods=500, questions=20)
     assert harness.figures.broken == []

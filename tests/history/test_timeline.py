@@ -123,6 +123,7 @@ def play_random_hours(live: Live, seed: int) -> None:
             live.wait(random.choice([1, 300]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_each_timeline_sample_equals_totals_of_state_at_its_position(
     sqlite_store: Store, seed: int, monkeypatch: pytest.MonkeyPatch
@@ -160,6 +161,7 @@ def test_timeline_caches_the_totals_it_computes_for_a_gap_in_the_log(live: Live)
     )
 
 
+@pytest.mark.slow
 def test_first_open_of_a_log_caches_correct_totals_samples(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -37,6 +37,7 @@ def incident():
         yield cluster
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("ask", "words"),
     [
@@ -92,6 +93,7 @@ def test_whatif_accepts_dicts_text_or_paths_and_does_not_mutate_them(incident, t
     assert incident.whatif(configuration=configuration(ganger={"policy": "gpu"})).changes
 
 
+@pytest.mark.slow
 def test_at_argument_accepts_datetime_timedelta_or_string(incident):
     end = incident.history(GANG).items[-1].event
     moment = datetime.fromtimestamp(end.at / 10**6, UTC)
@@ -164,6 +166,7 @@ def test_library_error_has_the_same_message_as_the_cli(ganger, tmp_path, file, n
     assert not (tmp_path / "missing.db").exists()
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("ask", "message"),
     [
@@ -187,6 +190,7 @@ def test_invalid_argument_raises_error_that_names_the_problem(incident, ask, mes
         ask(incident)
 
 
+@pytest.mark.slow
 def test_unclosed_cluster_prints_nothing_and_leaves_no_temp_files(monkeypatch, capfd, tmp_path):
     monkeypatch.setattr(console, "is_terminal", lambda _: True)
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))

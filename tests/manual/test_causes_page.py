@@ -6,6 +6,8 @@ import json
 import re
 from posixpath import relpath
 
+import pytest
+
 from ganger.domain.findings.finding import Stage
 from ganger.why.checks.registry import checks_of
 from support.commands.cli_world import Ganger
@@ -69,6 +71,7 @@ def entry(code, description, example):
     return f"### `{code}`\n\n{text}\n\n" + (f"> {example}\n\n" if example else "")
 
 
+@pytest.mark.slow
 def test_the_page_of_causes_is_current(golden_page, tmp_path, capsys, monkeypatch):
     examples = example_sentences(Ganger(capsys, monkeypatch), tmp_path / "cluster.json")
     parts = {

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 
+import pytest
 import yaml
 
 from support.commands.agent import in_process
@@ -13,6 +14,7 @@ from support.manual.markdown import REFERENCE, with_generated
 from support.paths import REPO
 
 
+@pytest.mark.slow
 def test_python_example_prints_what_its_page_shows(golden_page):
     page = REPO / "docs/python.md"
     (example,) = python_blocks(page)

@@ -28,7 +28,7 @@ SET_UP, AUDIT, STATEFUL = (block for block in BLOCKS if not block.startswith("$ 
 SHOWN = [block.splitlines()[0] for block in BLOCKS if block.startswith("$ ")]
 
 
-@pytest.fixture(scope="session", params=rounds(["locked"], ci=["locked"], full=["locked", "lowest"]))
+@pytest.fixture(scope="session", params=rounds(["locked"], full=["locked", "lowest"]))
 def venv(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A virtual environment with ganger, and with the locked or the lowest versions of its dependencies."""
     if request.param == "locked":

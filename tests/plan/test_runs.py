@@ -42,6 +42,7 @@ def run(load, policy="gpu", count=None, like=None):
     return simulate_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_run_waits_exceed_reference_model_by_at_most_30_percent(tmp_path, seed):
     trace = made_up_trace(tmp_path, jobs=600, nodes=12, seed=seed)
@@ -52,7 +53,7 @@ def test_run_waits_exceed_reference_model_by_at_most_30_percent(tmp_path, seed):
     assert ran.attempts <= 2 * ran.jobs
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("policy", POLICIES)
 def test_rerun_of_simulated_store_or_its_trace_reproduces_recorded_waits(tmp_path, sqlite_store, policy):
     trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)
@@ -157,6 +158,7 @@ def test_run_time_is_observed_or_estimated_from_similar_jobs(sqlite_store):
     assert [each.partition(" (")[0] for each in story.load().limits] == ["the run times of unfinished jobs"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("policy", POLICIES)
 def test_named_gpu_resource_gives_the_same_figures_as_a_known_one(tmp_path, policy):
     load = load_of_trace(made_up_trace(tmp_path, jobs=40, nodes=4))

@@ -106,6 +106,7 @@ def test_node_added_during_the_record_raises_no_doubt_about_the_plan(sqlite_stor
     assert (found.nodes, found.doubts) == (2, ())
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("goal", "others", "is_unknown"),
     [

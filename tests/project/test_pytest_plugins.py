@@ -14,6 +14,8 @@ import pytest
 
 from support.paths import REPO
 
+pytestmark = pytest.mark.slow
+
 SKIPPING = """
 import pytest
 
@@ -95,7 +97,6 @@ def _pytest(
         pytest.param("", "browser", pytest.ExitCode.OK, id="browser at one's desk"),
     ],
 )
-@pytest.mark.slow
 def test_skipping_a_required_test_fails_the_run_only_in_ci(
     ci: str, skipped: str, expected: int, tmp_path: Path
 ) -> None:
@@ -104,7 +105,6 @@ def test_skipping_a_required_test_fails_the_run_only_in_ci(
     assert "1 passed, 1 skipped" in run.stdout
 
 
-@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("size", "words", "expected"),
     [

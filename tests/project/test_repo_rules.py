@@ -45,7 +45,7 @@ IMPURE_FUNCTIONS = frozenset("breakpoint eval exec hash id input open print".spl
 CLOCK_METHODS = frozenset("now today utcnow".split())
 
 
-def _own_text_files() -> Iterator[Path]:
+def _walk_own_text_files() -> Iterator[Path]:
     """Every text file that is written here: nothing that tools made, nothing that was copied in."""
     for folder, subfolders, names in os.walk(REPO):
         subfolders[:] = sorted(
@@ -58,9 +58,10 @@ def _own_text_files() -> Iterator[Path]:
                 yield Path(folder, name)
 
 
+OWN_TEXT_FILES = list(_walk_own_text_files())
 FOLDER_TEXTS = [
     path
-    for path in _own_text_files()
+    for path in OWN_TEXT_FILES
     if path.name == "__init__.py"
     and path.relative_to(REPO).parts[0] in ("api", "domain", "ganger", "migrations", "store")
 ]
@@ -119,7 +120,7 @@ def test_no_regular_expression_repeats_a_group_possessively() -> None:
     """Python 3.11.2, that of Debian 12, matches such a repeat wrongly. `(?>(?:…)*)` means the same."""
     repeat = re.compile(r"(?<![(\\])\)[*+?]\+")
     assert [
-        path.name for path in _own_text_files() if path.suffix == ".py" and repeat.search(path.read_text())
+        path.name for path in OWN_TEXT_FILES if path.suffix == ".py" and repeat.search(path.read_text())
     ] == []
 
 
@@ -128,7 +129,7 @@ def test_each_decision_record_has_a_unique_number() -> None:
     assert len(set(numbers)) == len(DECISIONS)
 
 
-@pytest.mark.parametrize("path", [p for p in _own_text_files() if p.suffix == ".md"], ids=lambda p: p.name)
+@pytest.mark.parametrize("path", [p for p in OWN_TEXT_FILES if p.suffix == ".md"], ids=lambda p: p.name)
 def test_relative_markdown_links_point_to_existing_files(path: Path) -> None:
     links = re.findall(r"\]\(([^)#\s]+)[^)]*\)", path.read_text())
     dead = [link for link in links if "://" not in link and not (path.parent / link).exists()]
@@ -139,7 +140,7 @@ def test_relative_markdown_links_point_to_existing_files(path: Path) -> None:
 def test_paths_in_the_docs_exist(path: Path) -> None:
     named = re.findall(rf"`((?:{'|'.join(CODE_FOLDERS)})/[\w./-]*)`", path.read_text())
     assert [each for each in named if not (REPO / each).exists()] == []
-    modules = {f"/{each.relative_to(REPO)}" for each in _own_text_files() if each.suffix == ".py"}
+    modules = {f"/{each.relative_to(REPO)}" for each in OWN_TEXT_FILES if each.suffix == ".py"}
     short = re.findall(r"`([\w/]+\.py)`", path.read_text()) if path.name in FOR_CONTRIBUTORS else []
     assert [each for each in short if not any(module.endswith(f"/{each}") for module in modules)] == []
 
@@ -164,7 +165,7 @@ def test_make_targets_of_the_docs_exist() -> None:
     targets = set(re.findall(r"^([a-z]+):", (REPO / "Makefile").read_text(), flags=re.MULTILINE))
     named = {
         (path.name, target)
-        for path in _own_text_files()
+        for path in OWN_TEXT_FILES
         if path.suffix == ".md"
         for target in re.findall(r"`make ([a-z]+)", path.read_text())
     }

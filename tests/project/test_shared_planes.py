@@ -9,7 +9,7 @@ from support.api_servers import shared_planes
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 
-pytestmark = needs_assets
+pytestmark = [pytest.mark.slow, needs_assets]
 
 NAMESPACES = "/api/v1/namespaces"
 WIDGETS = "/apis/example.com/v1/widgets"
@@ -46,7 +46,6 @@ def test_shared_api_server_is_reused_and_reset_between_tests(tmp_path: Path) -> 
     assert len(urls) == 1
 
 
-@pytest.mark.slow
 def test_concurrent_users_get_separate_api_servers_that_stop_when_idle(
     tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,6 +15,8 @@ import pytest
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 
+pytestmark = pytest.mark.slow
+
 FOLDERS = ["api", "domain", "migrations", "store"]
 """What `ganger/` has a link to."""
 INSIDE = sorted(path.parent.name for path in REPO.glob("ganger/*/__init__.py"))
@@ -176,17 +178,14 @@ def test_the_python_examples_run_from_the_wheel(installed: Path, project: Path) 
     assert (first.split()[0], attempt, last) == ("Unschedulable", "33 unschedulable", "True")
 
 
-@pytest.mark.slow
 def test_ganger_why_works_when_pip_installed_from_git(repository: Path, project: Path) -> None:
     _check_why_command(_install(project / "environment", f"git+{repository.as_uri()}"), project)
 
 
-@pytest.mark.slow
 def test_ganger_why_works_from_an_editable_install(clone: Path, project: Path) -> None:
     _check_why_command(_install(project / "environment", "--editable", str(clone)), project)
 
 
-@pytest.mark.slow
 def test_stale_files_of_an_earlier_build_are_not_installed(clone: Path, project: Path) -> None:
     stale = clone / "build/lib/ganger/domain/admission/documents/__init__.py"
     stale.parent.mkdir(parents=True, exist_ok=True)
@@ -218,7 +217,6 @@ def test_install_does_not_shadow_user_packages_with_same_names(installed: Path, 
     assert _run_python(installed, project, "-c", imports).splitlines() == ["the project"] * len(FOLDERS)
 
 
-@pytest.mark.slow
 def test_every_example_of_the_testing_page_passes(installed: Path, project: Path) -> None:
     for number, example in enumerate(EXAMPLES):
         (project / f"test_{number}.py").write_text(example)

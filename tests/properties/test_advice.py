@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 
+import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec import UNSET
@@ -27,6 +28,7 @@ def busy_cluster(seed, waiting):
     return BusyCluster(seed, waiting=waiting, **OPTIONS)
 
 
+@pytest.mark.slow
 @given(busy_clusters(waiting=(1, 2, 5, 12), **OPTIONS), st.integers(0, 11))
 @example(busy_cluster(146, 5), 1)  # a Job with a higher priority that never preempts
 @example(busy_cluster(142, 5), 4)  # the same beside services

@@ -31,7 +31,7 @@ from support.suite.rounds import rounds
 PAUSES = (0, 11, 11, 11, 601)
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @pytest.mark.parametrize("seed", range(rounds(3, full=12)))
 @pytest.mark.parametrize("policy", POLICIES)
 def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: int, policy: str) -> None:
@@ -94,6 +94,7 @@ def check_no_double_allocation(state: State) -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(rounds(1, full=3)))
 def test_log_with_claims_replays_to_the_same_state_after_pruning(sqlite_store: Store, seed: int) -> None:
     random, machine = Random(seed), ClusterMachine(sqlite_store)

@@ -1,5 +1,6 @@
 """A goal is called met only if it is met for the jobs with GPUs, whatever other jobs there are."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -32,6 +33,7 @@ def never_waiting(count, **fields):
     return [TraceJob(submit_s=1000 + 2 * number, duration_s=1, **fields) for number in range(count)]
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(15, full=150), deadline=None)
 @given(
     st.lists(WAITING, min_size=1, max_size=4),
@@ -44,6 +46,7 @@ def test_jobs_outside_the_node_pool_do_not_change_the_planned_node_count(jobs, o
     assert answer(more, goal).nodes == answer(load_of(jobs), goal).nodes
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(25, full=250), deadline=None)
 @given(WAITING, st.lists(ANY_JOB, max_size=4), st.sampled_from([0, 60]), GOALS)
 def test_planned_node_count_lets_the_gpu_jobs_meet_the_wait_goal(first, others, without_gpus, goal):

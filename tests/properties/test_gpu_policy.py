@@ -159,6 +159,7 @@ def test_state_machine_detects_short_jobs_backfilled_onto_held_nodes(sqlite_stor
     ]  # the longer job only once the estimate has grown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [CrowdedMachine, DrainingMachine])
 def test_gpu_policy_violates_no_invariant_in_random_crowded_clusters(machine, sqlite_store):
     examples = rounds(4, full=100)

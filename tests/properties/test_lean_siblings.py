@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -140,6 +141,7 @@ def expected_division(root: Group, places: int) -> tuple[bool, dict[str, int]]:
     return lean, {group.name: group.place for group in root.running() if group.place}
 
 
+@pytest.mark.slow
 @settings(max_examples=_CASES)
 @given(root=groups(), places=st.integers(0, 12), hosts=st.sampled_from([1, 2, 12]))
 def test_lean_gives_every_group_its_minimum_before_any_gets_more(

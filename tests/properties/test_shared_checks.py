@@ -171,25 +171,28 @@ def followers_in_dump(seed):
         return assert_shared_as_alone(saved, saved.state.at)
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(10, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_ganger_schedule(seed):
     followers_in_sweeps(seed)
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(10, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(seed):
     followers_in_dump(seed)
 
 
-@pytest.mark.slow(one_in=12)
+@pytest.mark.slow(one_in=26, ci_one_in=5)
 @pytest.mark.parametrize("name", SAVED)
 def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
     with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:
         assert_shared_as_alone(cluster, cluster.state.at)
 
 
+@pytest.mark.slow
 def test_generated_clusters_contain_jobs_that_share_findings():
     assert sum(map(followers_in_sweeps, range(3))) > 10
     assert sum(map(followers_in_dump, range(4))) > 5

@@ -21,6 +21,7 @@ _CASES = settings().max_examples ** 2 // 16
 """625 in CI, and a few while one works."""
 
 
+@pytest.mark.slow
 @settings(max_examples=_CASES)
 @given(seed=st.integers(0, 2**32 - 1), scarce=st.booleans())
 @example(seed=16_954_250, scarce=False)  # a gang that evicts the last Pod with a rule about others

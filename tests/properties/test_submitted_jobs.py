@@ -51,7 +51,8 @@ def without_job(cluster, job):
     return [each for each in cluster.objects if not is_own(each)], written
 
 
-@settings(max_examples=rounds(15, full=100), deadline=None)
+@pytest.mark.slow
+@settings(max_examples=rounds(8, full=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
@@ -78,6 +79,7 @@ def proved_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
+@pytest.mark.slow(one_in=21, ci_one_in=3)
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )

@@ -68,6 +68,7 @@ def trial_outcome(live, edits):
     return evicted, trial.now, {key: (each.node, each.nominated) for key, each in trial.state.pods.items()}
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(30, full=600), deadline=None)
 @given(st.data())
 def test_trial_on_forked_state_has_same_outcome_as_on_a_full_copy(store, data):

@@ -29,7 +29,7 @@ KILL_EVERY = 10
 NEXT_PHASE = {"Pending": "Running", "Running": "Succeeded"}
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_log_converges_to_cluster_without_duplicates_despite_faults_and_kills(
     store: Store, location: str, tmp_path: Path
 ) -> None:

@@ -124,6 +124,7 @@ def test_open_watch_gap_survives_pruning(log: EventLog) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_record_with_retain_prunes_history_of_deleted_pods(
     sqlite_store: Store, sqlite_path: Path, tmp_path: Path
 ) -> None:

@@ -144,6 +144,7 @@ def test_recorder_relists_once_when_the_observer_revision_changes(
     assert recording.types().count("PodAdded") == 1
 
 
+@pytest.mark.slow
 def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Recording) -> None:
     cluster, server = recording.cluster, recording.server
     with recording.running():
@@ -199,6 +200,7 @@ def test_recorder_follows_an_api_kind_being_installed_and_removed(recording: Rec
     ]
 
 
+@pytest.mark.slow
 def test_forbidden_kind_logs_missing_rbac_rule_and_is_retried(
     recording: Recording, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -236,6 +238,7 @@ def test_restart_may_add_recorded_namespaces_but_not_drop_them(recording: Record
         pass
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("committed", [False, True], ids=["refused", "committed, but the answer is lost"])
 def test_recorder_retries_failed_store_write_without_loss_or_duplicates(
     recording: Recording, monkeypatch: pytest.MonkeyPatch, committed: bool
@@ -407,6 +410,7 @@ def test_role_without_quota_permissions_gives_one_warning_and_no_gap(
     assert recording.gaps("forbidden") == []
 
 
+@pytest.mark.slow
 def test_recorder_logs_a_gap_and_relists_after_store_is_rolled_back(
     recording: Recording, sqlite_path: Path
 ) -> None:

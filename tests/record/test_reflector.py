@@ -219,6 +219,7 @@ def test_transient_403_or_429_is_retried_after_one_pause(following: ReflectorHar
     assert isinstance(following.arrivals[-1], ListEnded)
 
 
+@pytest.mark.slow
 def test_silent_watch_is_reported_as_broken_since_its_last_activity(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:

@@ -81,6 +81,7 @@ def server():
         yield running
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("at_start", [False, True], ids=["later", "at the start"])
 @pytest.mark.parametrize("off", [40 * DAY, -40 * DAY], ids=["ahead", "behind"])
 def test_event_timestamps_stay_correct_when_local_clock_is_wrong(
@@ -98,6 +99,7 @@ def test_event_timestamps_stay_correct_when_local_clock_is_wrong(
     assert "right again" in right
 
 
+@pytest.mark.slow
 def test_on_postgresql_recorder_delays_writes_until_its_clock_is_correct(
     server, postgres_url, tmp_path, caplog
 ):
@@ -132,6 +134,7 @@ def test_clock_jump_is_logged_as_pause_only_after_api_server_confirms_time(
         wait_for(lambda: any(pause > HOUR - 3 * SECOND for pause in machine.pauses()))
 
 
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @needs_assets
 @pytest.mark.parametrize("off", [2 * HOUR, -2 * HOUR], ids=["ahead", "behind"])
 def test_a_replica_leads_only_while_its_clock_is_right(real, location, caplog, off):

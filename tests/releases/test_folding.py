@@ -22,6 +22,7 @@ def unpacked(log, folder):
     return str(folder / "ganger.db")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("log", LOGS)
 def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path):
     folded = json.loads(lzma.decompress((FOLDER / f"{log}.states.xz").read_bytes()))
@@ -35,6 +36,7 @@ def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path)
         assert list(differences(folded[-1], described(cluster.state))) == []
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("log", LOGS)
 def test_replay_of_old_release_log_matches_or_reports_earlier_rules(log, tmp_path, capsys):
     run(["--store", unpacked(log, tmp_path), "replay", "-o", "json"])

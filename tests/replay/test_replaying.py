@@ -86,6 +86,7 @@ def test_replay_reproduces_attempt_committed_after_concurrent_writes(
     assert replay(Lines(lines_of(memory_cluster))).same
 
 
+@pytest.mark.slow
 def test_a_stored_log_and_its_archive_replay_alike(store: Store, tmp_path: Path) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "c", clock=clock)

@@ -132,6 +132,7 @@ def test_job_rows_from_kueue_record_match_measured_waits_and_gpu_time():
     assert allocatable(capacity) == 64
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(15, full=100))
 @given(st.data())
 def test_saving_and_restoring_tracker_at_any_event_gives_the_same_rows(data):
@@ -198,6 +199,7 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
     )
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("path", sorted(DATA.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
 def test_tracked_gpus_in_use_match_state_after_each_event_of_release_stores(tmp_path: Path, path: Path):
     (tmp_path / "log.db").write_bytes(lzma.decompress(path.read_bytes()))

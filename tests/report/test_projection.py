@@ -85,6 +85,7 @@ def execute_sql(store, statement):
         return connection.exec_driver_sql(statement).rowcount
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(3, full=100))
 @given(data=st.data())
 def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, batches, data):
@@ -101,6 +102,7 @@ def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, ba
         assert build_report(part, since=since, by="job") == build_report(whole, since=since, by="job")
 
 
+@pytest.mark.slow
 def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store, batches, monkeypatch):
     log = filled_log(sqlite_store, batches[:-1])
     build_projection(open_cluster(log))
@@ -111,6 +113,7 @@ def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store
     )
 
 
+@pytest.mark.slow
 def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
     cluster = open_cluster(filled_log(store, batches[: len(batches) // 2]))
     expected = build_projection(cluster)
@@ -129,6 +132,7 @@ def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
         assert load_cache(cluster.log).position == cluster.position
 
 
+@pytest.mark.slow
 def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     log = filled_log(sqlite_store, batches)
     assert ReportCache(log, begins=0, format=projection.FORMAT).save(*log.head()[:2], b"?", [(1, b"?")])
@@ -136,6 +140,7 @@ def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     assert b"?" not in load_cache(log).jobs
 
 
+@pytest.mark.slow
 def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
     build_projection(open_cluster(filled_log(sqlite_store, batches)))
     other = EventLog(sqlite_store, "other")
@@ -176,6 +181,7 @@ def test_killed_cache_build_resumes_from_its_checkpoint(location, store, batches
     assert_equals_full_fold(open_cluster(log))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "other", [build_projection, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
 )

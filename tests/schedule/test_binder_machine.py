@@ -3,6 +3,7 @@
 from collections import Counter
 from itertools import count
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
@@ -187,6 +188,7 @@ class BinderMachine(RuleBasedStateMachine):
             assert not self.server.requests
 
 
+@pytest.mark.slow
 def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
     names = count()
     run_state_machine_as_test(

@@ -48,6 +48,7 @@ def admitted_workload(limit, status="True", **more):
     return made
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("objects", "left"),
     [

@@ -77,6 +77,7 @@ def test_the_leader_waits_if_no_rack_is_large_enough(make):
     assert message.startswith("no room for this pod and the 3 to be created after it: 0/2 nodes")
 
 
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("make", [partial(job_of_set, size=3), partial(group_of_set, size=4, leader_gpus=0)])
 @pytest.mark.parametrize("gives_up", [False, True])
 def test_a_leader_preempts_for_its_followers_and_no_other_pod_takes_that_room(make, gives_up):

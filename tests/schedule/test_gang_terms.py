@@ -86,6 +86,7 @@ class Gang(SchedulerWorld):
         ).condition.message
 
 
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 @each_way
 @pytest.mark.parametrize(
     "old", [DELETED, {"uid": "of-the-deleted-job"}], ids=["terminating", "not collected yet"]
@@ -218,6 +219,7 @@ def test_required_topology_confines_non_gang_pods_of_a_job_to_one_rack():
     assert world.nodes_after_a_run() == ["a1"]
 
 
+@pytest.mark.slow(one_in=3)
 @each_way
 @pytest.mark.parametrize(
     "annotations",

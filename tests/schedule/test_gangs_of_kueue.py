@@ -81,6 +81,7 @@ MPI = {"mpiReplicaSpecs": {"Launcher": TEMPLATE, "Worker": {"replicas": 2, **TEM
 SET = {"replicas": 3, **TEMPLATE}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("job_is_late", [False, True])
 @pytest.mark.parametrize(
     ("line", "quota", "at_once"),
@@ -135,6 +136,7 @@ def test_the_successor_in_a_pod_group_does_not_wait_for_a_member_that_has_succee
     assert world.nodes_after_a_run() == ["n", "n"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("job_is_late", [False, True])
 @pytest.mark.parametrize("where", ["TrainJob", "JobSet", "Job", "Pod"])
 def test_gang_false_annotation_lets_workload_pods_start_individually(where, job_is_late, sqlite_store):

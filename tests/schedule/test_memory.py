@@ -89,6 +89,7 @@ def count_reachable(roots, but):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", [None, GpuPolicy()], ids=["kube-scheduler", "gpu"])
 def test_scheduler_retains_no_objects_of_deleted_jobs(sqlite_store, monkeypatch, request, policy):
     request.addfinalizer(gc.enable)

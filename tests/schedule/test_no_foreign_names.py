@@ -82,6 +82,7 @@ SITUATIONS = {
 }
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
     cluster = Cluster.open(sqlite_store, "c", clock=(clock := VirtualClock(0)))

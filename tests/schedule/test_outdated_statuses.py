@@ -2,6 +2,7 @@
 
 from itertools import count
 
+import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
@@ -106,6 +107,7 @@ def apply_step(cluster, what, value, name):
     cluster.run_kubelet_and_controllers().decide()
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=list(HealthCheck))
 @given(st.lists(st.tuples(STEPS, st.booleans()), min_size=3, max_size=12))
 @example([(("wait", 6), True), (("relabel", "b"), True)])
@@ -127,6 +129,7 @@ def test_the_reported_statuses_equal_a_full_scan(steps):
                 assert follower.reported == expected
 
 
+@pytest.mark.slow
 def test_outdated_status_is_found_without_checking_every_waiting_job(monkeypatch):
     follower, asked = Follower(cluster := with_a_hold(40)), []
     follower.settle()

@@ -45,6 +45,7 @@ def gang_in_blocks(way):
     return world
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("on_job", [False, True])
 @pytest.mark.parametrize(
     "annotations", [{PREFERRED_TOPOLOGY: RACK}, OF_KAI, {KAI_PREFERRED: RACK, KAI: BLOCK}]

@@ -19,6 +19,8 @@ from support.real_cluster.cluster import node_of, shared_cluster
 from support.running.replicas import World
 from support.stores.leasing import current_lease
 
+pytestmark = pytest.mark.slow
+
 
 def readiness_of(client):
     """The status of `/readyz`, the leader's metric, and the reasons whose metric is 1."""

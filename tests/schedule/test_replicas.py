@@ -25,6 +25,8 @@ from support.running.replicas import World
 from support.stores.leasing import current_lease
 from support.stores.waiting import wait_for
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def world(tmp_path, monkeypatch):

@@ -76,14 +76,14 @@ def plant_secrets(value: Any, field: str = "") -> None:
             value["unread"] = SECRET
 
 
-@pytest.mark.slow(one_in=12)
+@pytest.mark.slow(one_in=18, ci_one_in=4)
 @pytest.mark.parametrize("name", list(CLUSTERS))
 def test_trimmed_dump_yields_the_same_events_as_the_full_objects(name: str, tmp_path: Path) -> None:
     whole, dump = save(tmp_path, CLUSTERS[name])
     assert log_of(dump) == log_of(whole)
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("watch", WATCHES, ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_trimmed_dump_taken_mid_recording_yields_same_events_as_full_objects(
     watch: Path, tmp_path: Path

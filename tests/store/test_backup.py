@@ -63,7 +63,7 @@ def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
     return restore_backup(store, io.BytesIO(backup))
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     store: Store, other: Store
 ) -> None:
@@ -123,7 +123,7 @@ def contents(backup: bytes) -> list[bytes]:
     return [line for line in lines[:-1] if not line.startswith(b'{"epoch"')]
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(ci_one_in=3)
 def test_backup_during_concurrent_writes_is_a_consistent_prefix(
     location: str, store: Store, other: Store
 ) -> None:

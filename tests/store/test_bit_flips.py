@@ -47,7 +47,7 @@ def archive(cluster: Cluster, request: pytest.FixtureRequest) -> bytes:
     return out.getvalue()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) -> None:
     label = re.search(rb'"stream":"([^"]*)"', archive)
     assert label is not None
@@ -66,7 +66,7 @@ def test_bit_flip_in_any_archive_byte_is_detected_at_its_line(archive: bytes) ->
     assert found > 2000
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, archive: bytes) -> None:
     log = EventLog(cluster.log.store, "copy")
     import_log(log.store, log.stream, io.BytesIO(archive))

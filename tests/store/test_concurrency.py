@@ -16,7 +16,7 @@ from support.stores.drafts import draft
 BATCHES = 20
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -> None:
     location = log.store.url.render_as_string(hide_password=False)
     command = [str(PROGRAMS / "appending.py"), location, log.stream]
@@ -41,6 +41,7 @@ def test_concurrent_processes_append_whole_batches_without_gaps(log: EventLog) -
     assert len(list(log.history("Pod/default/shared"))) == 2 * BATCHES
 
 
+@pytest.mark.slow(one_in=2)
 def test_concurrent_threads_with_expected_position_lose_no_append(log: EventLog) -> None:
     """Only one of those who saw the same head gets in, the others see that they did not."""
 

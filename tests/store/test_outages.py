@@ -109,7 +109,9 @@ def pass_paused_writer(paused: Store, serving: Store) -> int:
 
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize("name", ["ganger", "mine"])
-@pytest.mark.parametrize("is_pooled", [False, True], ids=["direct", "behind a pooler"])
+@pytest.mark.parametrize(
+    "is_pooled", [False, pytest.param(True, marks=pytest.mark.slow)], ids=["direct", "behind a pooler"]
+)
 def test_a_writer_that_is_paused_while_it_copies_is_passed_by(
     postgres_url: str, name: str, is_pooled: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -137,6 +139,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
     assert EventLog(postgres_store, "default").head().position == 1
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize(
     ("name", "place"),
@@ -174,6 +177,7 @@ def test_a_slow_copy_of_another_program_or_store_finishes(
         copying.commit()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("quick_checks")
 def test_a_program_that_inherits_the_name_from_a_pooler_is_not_ended(
     postgres_store: Store, postgres_url: str, admin: psycopg.Connection
@@ -209,6 +213,7 @@ def test_a_slow_reader_keeps_no_transaction_open(postgres_store: Store, admin: p
 # Lost connections
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("events", [1, MANY])
 def test_append_is_stored_exactly_once_wherever_the_connection_is_cut(
     postgres_url: str, open_with: Callable[..., Store], events: int
@@ -252,6 +257,7 @@ def test_append_with_unknown_outcome_raises_connection_lost(
     assert EventLog(open_with(), "default").head().position == 2 + pieces
 
 
+@pytest.mark.slow
 def test_next_call_reconnects_after_connections_were_terminated(
     postgres_store: Store, admin: psycopg.Connection
 ) -> None:
@@ -294,6 +300,7 @@ def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
     assert log.append([draft()], at=1).last == 1
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("state", "kind", "advice"),
     [
@@ -339,6 +346,7 @@ def test_driver_error_during_copy_is_wrapped_in_store_error(postgres_store: Stor
 # How many connections
 
 
+@pytest.mark.slow
 def test_connection_count_stays_within_pool_size_with_many_streams(
     postgres_store: Store, admin: psycopg.Connection
 ) -> None:

@@ -50,7 +50,7 @@ def rows_in(log: EventLog, table: Table) -> int:
         return connection.execute(select(func.count()).where(table.c.stream_id == own)).scalar_one()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @given(st.data())
 def test_appends_and_prunes_leave_exactly_the_carried_and_newer_events(
     new_log: NewLog, data: st.DataObject
@@ -83,6 +83,7 @@ def test_event_about_a_pruned_object_appears_in_its_history(log: EventLog) -> No
     assert [each.position for each in log.history("Pod/default/a")] == [3]
 
 
+@pytest.mark.slow
 def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> None:
     def commit(_connection: object) -> None:
         nonlocal left
@@ -110,6 +111,7 @@ def test_prune_interrupted_at_any_commit_leaves_a_valid_log(store: Store) -> Non
     assert 3 <= commits < 99
 
 
+@pytest.mark.slow
 def test_daily_pruning_stops_growth_of_tables_and_sqlite_file(sqlite_store: Store) -> None:
     log = EventLog(sqlite_store, "default")
     rows, pages = [], []
@@ -163,6 +165,7 @@ def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog
     assert log.position_before_start() == 2
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("change", [{"line": b"{}"}, {"hash": bytes(32)}, {"at_us": 7}, None])
 def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     store: Store, change: dict[str, object] | None

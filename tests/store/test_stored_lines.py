@@ -51,6 +51,7 @@ def test_mix_of_compressed_and_plain_lines_is_read_as_written(
     assert verify_log(log, deep=True) == log.head()
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("count", [3, 1001])
 def test_schema_downgrade_decompresses_lines_and_log_stays_valid(store: Store, count: int) -> None:
     log = observed_log(store, count)

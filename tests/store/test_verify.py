@@ -161,6 +161,7 @@ def test_only_deep_verify_detects_a_wrong_subject_index(log: EventLog, tamper: T
     assert caught.value.position == position
 
 
+@pytest.mark.slow
 def test_verify_reports_progress_after_10000_events(log: EventLog) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []

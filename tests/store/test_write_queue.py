@@ -18,6 +18,7 @@ def with_timeout(path: Path, timeout_s: float) -> closing[Store]:
     return closing(open_store(f"sqlite:///{path}?timeout={timeout_s}", create=False, durable=False))
 
 
+@pytest.mark.slow
 def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
     """Together they take longer than the timeout. `record` and its server each open the store."""
 

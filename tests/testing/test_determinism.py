@@ -34,6 +34,7 @@ def test_random_logs_give_the_same_result_in_every_process(processes: Processes)
     same_everywhere()
 
 
+@pytest.mark.slow
 def test_log_with_many_equal_nodes_and_pods_is_deterministic(processes: Processes) -> None:
     """Only names and the order of arrival can break the ties."""
     cluster = MemoryCluster(*[node(f"n{number}", cpu="4") for number in range(40)])
@@ -46,6 +47,7 @@ def test_log_with_many_equal_nodes_and_pods_is_deterministic(processes: Processe
     assert_deterministic(log_of(cluster), processes)
 
 
+@pytest.mark.slow
 def test_different_logs_give_different_answers(processes: Processes) -> None:
     one, other = (processes.result_hashes(log_of(MemoryCluster(node(name)))) for name in "ab")
     assert len(set(one)) == len(set(other)) == 1

@@ -47,6 +47,8 @@ from support.objects import planted_faults as faults
 from support.paths import REPO, TESTS
 from support.suite.rounds import rounds
 
+pytestmark = pytest.mark.slow
+
 NODES = [node(f"n{number}", cpu="2") for number in range(6)]
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate])
 

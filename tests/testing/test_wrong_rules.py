@@ -16,6 +16,8 @@ from ganger.testing.manifests import group_with_pods, node
 from ganger.testing.strategies import actions
 from support.objects import wrong_rules as faults
 
+pytestmark = pytest.mark.slow
+
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate], report_multiple_bugs=False)
 
 

@@ -267,6 +267,7 @@ def job_with_labels(place, labels):
     }[place]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("place", ["Deployment", "Job", "RayCluster", "CronJob", "JobSet", "AppWrapper"])
 @pytest.mark.parametrize(
     ("labels", "local_queue", "quota", "expected"),

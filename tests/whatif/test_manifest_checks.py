@@ -50,6 +50,7 @@ def starts(told):
     return [(each["name"], each["starts"]) for each in json.loads(told[1])["submitted"]]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("kind", "changes", "field"), NEW)
 def test_check_manifest_accepts_valid_objects_and_names_invalid_fields(kind, changes, field):
     if field is None:

@@ -223,6 +223,7 @@ def test_template_with_all_scheduling_fields_gets_definite_no_room(sqlite_store:
 ODD_VALUES: tuple[Any, ...] = (None, 0, -1, 2**64, "", "Gt", "a b", "1e400", [], {}, [{}])
 
 
+@pytest.mark.slow
 @given(st.sampled_from(list(paths(_full_pod_set()))), st.sampled_from(ODD_VALUES))
 def test_why_and_whatif_survive_any_malformed_pod_set_field(way: tuple[Any, ...], value: Any) -> None:
     pod_set = _full_pod_set()

@@ -75,6 +75,7 @@ def steps(*objects):
     return "\n".join(each.change for each in answer(objects, ASKED, forks=20).would_help)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("is_suspended", [False, True])
 @pytest.mark.parametrize(
     ("wanted", "known", "words"),

@@ -155,6 +155,7 @@ def test_why_leaks_no_name_of_other_tenant_in_simulated_cluster(steps, seconds):
             assert foreign_in_answers(cluster, [*ours, (NODE, "n1")]) == []
 
 
+@pytest.mark.slow
 @given(contests())
 def test_why_leaks_no_name_of_other_tenant_in_observed_cluster(steps):
     """The first Pod has a node, and the second is nominated to it."""
@@ -168,6 +169,7 @@ def test_why_leaks_no_name_of_other_tenant_in_observed_cluster(steps):
         assert foreign_in_answers(cluster, [*ours_in(objects), (NODE, "n1")]) == []
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     "name", ["own-queue-full", "lent-no-reclaim", "priority-without-preemption", "strict-head-of-line"]
 )

@@ -81,6 +81,7 @@ def objects_of(job, items):
     return found
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", random.Random(8).sample(sorted(CASES), SAMPLE))
 def test_a_current_warning_about_any_object_of_a_waiting_job_is_quoted(why, name):
     ask, dump = CASES[name]
@@ -123,6 +124,7 @@ def test_text_output_quotes_three_newest_warnings_including_evictions(why):
     assert "<Oldest>" in why(ask, dump, "-o", "json", events=events)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("more", [(), ("--level", "2"), ("-o", "json")])
 def test_huge_warning_is_truncated_and_stripped_of_escape_codes(why, more):
     ask, dump, pod = waiting_pod()

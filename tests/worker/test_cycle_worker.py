@@ -253,7 +253,7 @@ IRRELEVANT: dict[str, Happening] = {
 }
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=3)
 @pytest.mark.parametrize("happens", IRRELEVANT.values(), ids=IRRELEVANT)
 def test_unrelated_concurrent_write_does_not_invalidate_decision(
     happens: Happening, context: Callable[..., WorkerSetup], meanwhile: Callable[..., list[Decision]]
@@ -350,6 +350,7 @@ def _check_concurrent_writes(at: WorkerSetup, first: list[Action], moves: list[A
     assert replay(StoredLog(at.cluster.log)).same
 
 
+@pytest.mark.slow(one_in=2)
 def test_log_stays_consistent_under_any_write_between_decision_and_commit(shared_store: Store) -> None:
     """Each decision finds that somebody wrote while it was made."""
     on_a_server = shared_store.url.get_backend_name() != "sqlite"

@@ -134,6 +134,7 @@ def test_single_decision_is_committed_without_a_run(
     assert at.together == [1, 1]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("limits", "expected"),
     [
@@ -321,7 +322,7 @@ def _in_runs(cluster: Cluster, lengths: list[int]) -> None:
         cluster.commit_run(run(length))
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_runs_produce_same_log_as_single_commits(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
     asked = st.lists(actions(), min_size=1, max_size=8)
@@ -347,7 +348,7 @@ def test_runs_produce_same_log_as_single_commits(shared_store: Store) -> None:
     holds()
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_log_stays_consistent_under_any_concurrent_write_during_run(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 

@@ -277,6 +277,7 @@ ACTIONS = st.one_of(
 )
 
 
+@pytest.mark.slow
 @settings(deadline=None)
 @given(machines=st.lists(MACHINES, min_size=3, max_size=3), actions=st.lists(ACTIONS, max_size=12))
 def test_each_pod_is_bound_once_despite_clock_skew_and_server_failures(

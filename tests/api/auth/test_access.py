@@ -36,12 +36,13 @@ def _example_path(path: str) -> str:
     return re.sub(r"\{\w+\}", "1", path.replace("{kind}", "pods" if "{namespace}" in path else "nodes"))
 
 
+@pytest.mark.slow
 def test_every_guarded_route_has_an_access_rule(api: Api) -> None:
     missing = {" ".join(route) for route in _guarded_routes(api)} - access_rules_by_route().keys()
     assert not missing, "add them to api/auth/rules.py, and run `make docs`"
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "headers", [{}, bearer("foreign"), bearer("late")], ids=["none", "foreign", "expired"]
 )

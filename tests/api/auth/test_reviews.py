@@ -38,6 +38,7 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
             yield server
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("asked", "attributes"),
     [

@@ -24,6 +24,7 @@ def _send(api: Api, method: str, mode: str | None) -> Any:
     return api.client.request(method, path, json=pod("p", colour=1), params=params)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("method", ["POST", "PUT", "PATCH"])
 @pytest.mark.parametrize(
     ("mode", "warned"), [(None, True), ("", True), ("Warn", True), ("Ignore", False)], ids=str

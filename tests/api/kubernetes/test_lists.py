@@ -24,7 +24,7 @@ def _names(body: Any) -> str:
     return "".join(item["metadata"]["name"] for item in body["items"])
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("path", "query", "expected"),
     [

@@ -169,7 +169,7 @@ CONFLICT = (
 )
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("media_type", "patch", "expected"),
     [
@@ -376,6 +376,7 @@ OPERATIONS = st.fixed_dictionaries(
 )
 
 
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(
     sent=st.tuples(st.just(JSON_PATCH), st.lists(OPERATIONS | VALUES, max_size=4))

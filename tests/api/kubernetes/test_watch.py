@@ -477,7 +477,7 @@ SELECTIONS = [
 ]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(memory_cluster=memory_clusters(min_size=5), data=st.data())
 def test_list_followed_by_watch_yields_same_objects_as_a_later_list(

@@ -156,6 +156,7 @@ def _not_exported(query: str, text: str) -> set[str]:
     return missing
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", QUERIES)
 def test_dashboard_and_alert_queries_use_only_exported_metrics(name: str) -> None:
     query, text = QUERIES[name]
@@ -189,6 +190,7 @@ def test_outlook_label_values_in_queries_match_the_outlook_enum() -> None:
     assert {each for pattern in patterns for each in pattern.split("|")} == set(Outlook)
 
 
+@pytest.mark.slow
 def test_alert_rules_pass_their_promtool_test_cases() -> None:
     if (promtool := shutil.which("promtool")) is None:
         pytest.skip("promtool is not installed")

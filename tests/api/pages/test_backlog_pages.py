@@ -27,6 +27,8 @@ from support.running.api_world import GANGER_V1, Api
 from support.running.observed import added, as_listed, observed
 from support.running.tokens import bearer, require_tokens
 
+pytestmark = pytest.mark.slow
+
 SAVED = DATA / "saved_clusters"
 TRAIN = "/ui/namespaces/n04/jobs/train"
 COPIES = 6

@@ -77,6 +77,7 @@ def test_search_with_a_single_match_redirects_to_its_page(api: Api, text: str, p
     assert api.client.get(page).status_code == 200
 
 
+@pytest.mark.slow(one_in=2)
 def test_several_matches_are_listed_with_gangs_first(api_on_both: Api) -> None:
     api = _populated(api_on_both)
     found = [link.removeprefix(IN_DEFAULT) for link in _search_page(api, "ber").links if IN_DEFAULT in link]

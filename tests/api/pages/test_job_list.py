@@ -112,6 +112,7 @@ def test_job_list_distinguishes_waiting_jobs_from_stuck_jobs(api: Api) -> None:
     assert _names(_page(api, "/ui?sort=outlook")) == ["wide", "small", "runs"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("query", "names"),
     [

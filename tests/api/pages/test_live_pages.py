@@ -24,6 +24,8 @@ from support.objects.build import composite, group, node, pod
 from support.running.api_world import Api
 from support.running.record_writing import NODE, listed_pod, seen
 
+pytestmark = pytest.mark.slow
+
 GANG = "/namespaces/default/podgroups/g"
 
 SHOWN_PARTS = """() => [...document.querySelectorAll("[slot]")]
@@ -105,7 +107,6 @@ def test_open_page_updates_within_a_second_of_a_commit(page: Page, cluster: Clus
     assert any(seconds_until_shown(f"newcomer-{number}") < 1 for number in range(10))
 
 
-@pytest.mark.slow
 def test_open_page_loads_remedy_section_when_its_gang_waits_again(page: Page, cluster: Cluster) -> None:
     cluster.apply([node("n2", cpu="1")])
     _open(page, cluster, GANG)
@@ -142,7 +143,6 @@ def test_burst_of_changes_causes_few_page_updates_and_preserves_focus(page: Page
     assert sum(map(_is_live_update, requests)) < len(names) / 3
 
 
-@pytest.mark.slow
 def test_home_page_updates_live_and_preserves_its_namespace_filter(page: Page, cluster: Cluster) -> None:
     cluster.apply([pod("other", cpu="9", namespace="theirs")])
     _open(page, cluster, "?namespace=default")
@@ -162,7 +162,6 @@ def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     expect(page.locator("main")).to_contain_text("meanwhile")
 
 
-@pytest.mark.slow
 def test_page_reconnects_to_a_restarted_server_with_a_shorter_log(page: Page, tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as first:
         first.post("/api/v1/nodes", node("a"), node("b"))
@@ -175,7 +174,6 @@ def test_page_reconnects_to_a_restarted_server_with_a_shorter_log(page: Page, tm
         expect(page.locator("tbody td:first-child")).to_have_text(["restarted"])
 
 
-@pytest.mark.slow
 def test_page_is_marked_out_of_date_during_a_recording_gap(page: Page, folder: Path) -> None:
     with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
         record = Cluster.open(store, uuid4().hex, clock=SystemClock())

@@ -19,6 +19,7 @@ from support.running.api_world import CORE, GROUPS, PODS, Api
 GANG = "/namespaces/default/podgroups/g"
 
 
+@pytest.mark.slow
 def test_node_map_shows_a_gang_pending_then_placed_then_is_empty(api: Api) -> None:
     api.post(f"{CORE}/nodes", node("a", gpu=8), node("b", gpu=8))
     api.post(GROUPS, group("g", 2))

@@ -75,6 +75,7 @@ def started(waiting: Api) -> Api:
     return waiting
 
 
+@pytest.mark.slow
 def test_waiting_gang_page_shows_size_wait_time_and_competing_jobs(waiting: Api) -> None:
     text = _text(waiting)
     for said in (
@@ -152,6 +153,7 @@ def test_gantt_bar_has_positive_width_and_stays_within_the_axis(
         assert 0 <= bar.left < bar.left + bar.width <= 100.01
 
 
+@pytest.mark.slow
 def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None:
     said = "The log has had no event since"
     assert said not in _text(waiting)

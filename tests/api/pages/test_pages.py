@@ -80,7 +80,7 @@ def _import_incident(api: Api, name: str) -> str:
     return f"/clusters/{name}/ui"
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("name", NAMES)
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
     root = _import_incident(api, name)
@@ -119,6 +119,7 @@ def test_gang_page_shows_the_cause_above_the_wait_time(api: Api, name: str, gang
     assert ("ray-learner decided it" in text) == (name == "part-too-big")
 
 
+@pytest.mark.slow
 def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
     root = _import_incident(api, "part-too-big")
     pages = _crawl(api, f"{root}?at=12")
@@ -126,7 +127,7 @@ def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
 def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
     root = _import_incident(api, "part-too-big")
@@ -240,7 +241,7 @@ def _assert_pages_match_why(api: Api, prefix: str, level: int) -> None:
         assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
 
 
-@pytest.mark.slow(one_in=15)
+@pytest.mark.slow(ci_one_in=7)
 @pytest.mark.parametrize(
     ("name", "level"),
     list(product(NAMES, [1, 2, 3])),
@@ -291,6 +292,7 @@ def test_page_of_a_succeeded_gang_reports_no_missing_pods(rejected: Api) -> None
     assert "Missing" not in page.text
 
 
+@pytest.mark.slow
 def test_observed_gang_page_shows_scheduler_message_and_gangers_verdict(api: Api, tmp_path: Path) -> None:
     file = tmp_path / "observed.json"
     file.write_text("\n".join(map(json.dumps, recorded("coscheduling/gang-lacks-gpus")[:208])))

@@ -20,6 +20,8 @@ from support.paths import REPO
 from support.running.tokens import token_of, write_tokens
 from support.suite.rounds import rounds
 
+pytestmark = pytest.mark.slow
+
 INCIDENTS = REPO / "examples" / "incidents"
 TREE, GANG, RACK = "part-too-big", "too-few-gpus", "full-rack"
 
@@ -81,7 +83,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("screen", SCREENS, ids=lambda screen: f"{screen.width}-{screen.mode}")
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 def test_pages_have_no_overflow_console_error_or_accessibility_violation(
     chromium: Browser, url: str, screen: Screen
 ) -> None:
@@ -92,7 +94,7 @@ def test_pages_have_no_overflow_console_error_or_accessibility_violation(
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         page.on("pageerror", lambda error: said.append(str(error)))
-        for path in PAGES[:: rounds(4, full=1)]:
+        for path in PAGES[:: rounds(4, ci=2, full=1)]:
             reply = page.goto(path)
             assert reply is not None
             page.evaluate(UNFOLD)
@@ -105,7 +107,6 @@ def test_pages_have_no_overflow_console_error_or_accessibility_violation(
     assert wrong == {}
 
 
-@pytest.mark.slow
 def test_pages_are_fully_visible_without_scripts_at_200_percent_zoom(chromium: Browser, url: str) -> None:
     size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
@@ -154,7 +155,6 @@ def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
         assert not page.locator(".commands button").first.is_visible()
 
 
-@pytest.mark.slow
 def test_sign_in_returns_to_requested_page_and_sign_out_clears_cookie(
     chromium: Browser, tmp_path: Path
 ) -> None:
@@ -182,6 +182,7 @@ def _axe_violations(page: Page) -> list[str]:
     return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
 def test_verdict_and_first_remedy_are_visible_without_scrolling_or_scripts(
     chromium: Browser, url: str, width: int, height: int

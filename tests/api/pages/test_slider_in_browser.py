@@ -13,6 +13,8 @@ from ganger.store.files.importing import import_log
 from support.commands.serving import serving
 from support.paths import REPO
 
+pytestmark = pytest.mark.slow
+
 LOG = REPO / "examples" / "incidents" / "too-few-gpus.jsonl"
 BEGIN = "2026-03-02T08:00:00Z"
 CHART = f"/ui?from={BEGIN}&to=2026-03-02T09:39:00Z&at=2026-03-02T08:50:00Z"
@@ -67,7 +69,6 @@ def _drag(page: Page, begin: float, end: float) -> None:
     page.mouse.move(*_point(page, end), steps=3)
 
 
-@pytest.mark.slow
 def test_drag_shows_the_pointed_time_and_navigates_there_on_release(page: Page) -> None:
     _drag(page, 50, 10.5)
     expect(page.locator(".pointed")).to_have_text("2 Mar 08:10: 0 of 24 GPUs in use, 0 waiting")
@@ -76,7 +77,6 @@ def test_drag_shows_the_pointed_time_and_navigates_there_on_release(page: Page) 
     assert _minutes(page, "at", "from", "to") == (10, 0, 99)
 
 
-@pytest.mark.slow
 def test_escape_cancels_a_drag(page: Page) -> None:
     _drag(page, 50, 10)
     page.keyboard.press("Escape")
@@ -97,7 +97,6 @@ def test_keys_move_the_moment_and_the_chart_is_one_tab_stop(page: Page) -> None:
     expect(page.locator("#chart-later")).to_be_focused()
 
 
-@pytest.mark.slow
 def test_keys_zoom_and_move_the_window(page: Page) -> None:
     page.get_by_role("slider").focus()
     for key, window in (("+", (25, 75)), ("]", (50, 100)), ("-", (25, 124)), ("[", (0, 99))):
@@ -109,7 +108,6 @@ def test_keys_zoom_and_move_the_window(page: Page) -> None:
     assert "from" not in page.url
 
 
-@pytest.mark.slow
 def test_a_drag_with_shift_zooms(page: Page) -> None:
     page.keyboard.down("Shift")
     _drag(page, 70, 20)
@@ -118,7 +116,6 @@ def test_a_drag_with_shift_zooms(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (50, 20, 70)
 
 
-@pytest.mark.slow
 def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
     page.mouse.move(*_point(page, 80))
     page.keyboard.down("Control")
@@ -127,7 +124,6 @@ def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (50, 40, 90)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("down", "up", "expected"),
     [
@@ -148,7 +144,6 @@ def test_touch_gestures_select_a_time_and_zoom_or_pan_the_window(
     assert _minutes(page, "at", "from", "to") == expected
 
 
-@pytest.mark.slow
 def test_the_slider_of_a_gang_begins_when_it_was_created(page: Page) -> None:
     page.goto("/ui/namespaces/research/podgroups/llama-pretrain")
     with _next_page(page):
@@ -159,7 +154,6 @@ def test_the_slider_of_a_gang_begins_when_it_was_created(page: Page) -> None:
     expect(page.get_by_role("link", name="next attempt")).to_be_focused()
 
 
-@pytest.mark.slow
 def test_without_scripts_links_move_and_zoom(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()

@@ -119,6 +119,7 @@ def _seconds(api: Api, path: str) -> tuple[int, int]:
     return 60 * int(first[1]) + int(first[2]), 60 * int(last[1]) + int(last[2])
 
 
+@pytest.mark.slow
 def test_links_zoom_and_move_the_window_within_the_log(waited: Api) -> None:
     assert not any(_control(waited, "/ui", name) for name in ("earlier", "later", "zoom-out", "reset"))
     path, seen = "/ui", []

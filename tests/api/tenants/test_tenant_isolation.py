@@ -150,6 +150,7 @@ def _filtered_pages(api: Api, past: int) -> set[str]:
     return found
 
 
+@pytest.mark.slow
 def test_no_api_route_leaks_names_of_another_tenant(api: Api) -> None:
     filtered = _filtered_routes(api, simulate(api)[1])
     assert filtered >= set("attempts diff events history log map queue timeline whatif why".split())
@@ -248,6 +249,7 @@ def test_preempted_event_hides_the_uid_of_another_tenants_preemptor(
     assert f"Preempted by {first['kind'].lower()} {shown} on node" in str(events)
 
 
+@pytest.mark.slow
 def test_notes_on_unread_cluster_parts_leak_no_name_to_a_tenant(api: Api) -> None:
     lacks = (f"pods were read in namespace {THEIRS} only", "webhook zzhook.zzteam.svc is down")
     api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks)])
@@ -353,6 +355,7 @@ def test_redaction_hides_foreign_names_but_not_amounts_or_own_names(api: Api) ->
     assert "PodBound in another namespace" in api.client.get("/ui/nodes/n1", headers=READER).text
 
 
+@pytest.mark.slow
 def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> None:
     theirs = {"namespace": THEIRS, "gpu": 8, "restartPolicy": "Never"}
     first = [node("n1", gpu=8), pod("zzholder", node="n1", **theirs), pod("zzahead", **theirs)]
@@ -381,6 +384,7 @@ def test_tenants_own_manifests_are_not_redacted(api: Api) -> None:
     assert api.get(PODS, **READER) == api.get(PODS, **ADMIN)
 
 
+@pytest.mark.slow
 def test_existing_and_unknown_foreign_names_get_identical_responses(api: Api) -> None:
     def answer(url: str, user: dict[str, str], start: str) -> str:
         reply = api.client.get(url.replace("zz", start), headers=user, follow_redirects=False)
@@ -416,7 +420,7 @@ def _record_foreign_name(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
 def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, guess: str) -> None:
     _record_foreign_name(api)
@@ -484,7 +488,7 @@ FREE_TEXTS = (
 )
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("is_pruned", [False, True])
 def test_names_in_scheduler_messages_are_hidden_even_for_unknown_objects(api: Api, is_pruned: bool) -> None:
     record = Advising(api.served.cluster.log.store, node("n1"))
@@ -549,6 +553,7 @@ def test_names_stay_hidden_when_a_namespace_overflows_the_name_index(
     assert api.get(f"{OURS}/pods/a/why", **READER)["verdict"] == "Unschedulable"
 
 
+@pytest.mark.slow
 def test_names_chosen_by_another_tenant_do_not_alter_why_responses(api: Api) -> None:
     past = simulate(api)[-1]
     urls = [f"{OURS}/{each}/why?level=3&at={past}" for each in ("pods/web", "pods/urgent", "podgroups/train")]

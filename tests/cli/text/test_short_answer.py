@@ -161,6 +161,7 @@ TEXTS = st.lists(st.sampled_from(["a", "node", "x" * 40, "y" * 130]), min_size=1
 REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_size=25).map(tuple))
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(40, full=100), deadline=None)
 @given(
     st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7),

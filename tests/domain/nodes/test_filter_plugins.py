@@ -59,6 +59,7 @@ def test_every_filter_has_its_own_name() -> None:
     assert len(names) == len(set(names))
 
 
+@pytest.mark.slow
 def test_plugin_names_appear_only_in_plugin_profile_and_config_modules() -> None:
     """Arguments of plugins are read and written by name, too."""
     domain = Path(ganger.domain.__file__).parent

@@ -251,6 +251,7 @@ def test_node_scores_match_reference_for_quantities_beyond_64_bits(cluster: Clus
     check_scores(cluster)
 
 
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("seed", "wanted"),
     [

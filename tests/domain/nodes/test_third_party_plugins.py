@@ -166,6 +166,7 @@ def test_state_with_a_custom_filter_round_trips_and_replays() -> None:
     assert_deterministic(Lines(lines_of(memory_cluster)))
 
 
+@pytest.mark.slow
 @given(default_clusters(), st.lists(actions(), max_size=12))
 def test_no_schedulable_entity_misses_its_retry_with_custom_plugins(
     memory_cluster: MemoryCluster, does: list[Action]

@@ -47,6 +47,7 @@ def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyP
     assert (len(spec.extended), parse.call_count) == (50, 1)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("field", ["limits", "requests"])
 @pytest.mark.parametrize("amount", ["1e64", "1e400", "9" * 70])
 def test_pod_with_huge_quantity_still_counts_toward_node_usage(

@@ -4,6 +4,7 @@ from dataclasses import replace
 from itertools import compress
 
 import numpy as np
+import pytest
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from msgspec import structs
@@ -54,12 +55,14 @@ def test_filters_with_inter_pod_rules_match_reference_implementation(cluster: Cl
     check_filters(cluster)
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters())
 def test_scores_with_inter_pod_rules_match_reference_implementation(cluster: Cluster) -> None:
     check_scores(cluster)
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.integers(0, 20))
 def test_place_with_inter_pod_rules_matches_reference_implementation(cluster: Cluster, count: int) -> None:
@@ -75,6 +78,7 @@ def test_place_with_inter_pod_rules_matches_naive_loop(cluster: Cluster, count: 
     assert placed == place_one_by_one(table.usage_for_cycle(), cluster.shape, count)
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), profiles(), st.integers(0, 40))
 def test_place_with_inter_pod_rules_matches_naive_loop_for_any_profile(
@@ -99,6 +103,7 @@ def test_affinity_score_applies_hard_pod_affinity_weight_like_reference(
     )
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.lists(st.sampled_from(LIVING), min_size=1, max_size=8))
 def test_different_pods_placed_in_sequence_get_same_nodes_as_reference(
@@ -123,6 +128,7 @@ def test_forgetting_placed_pods_restores_filter_results_and_scores(
         assert same_evaluation(usage, table.usage_for_cycle(), pod_shape(each))
 
 
+@pytest.mark.slow
 @MANY
 @given(crowded_clusters(), st.lists(st.sampled_from(NEIGHBOURS), min_size=1, max_size=4), st.data())
 def test_forgetting_bound_pods_equals_cluster_built_without_them(
@@ -142,6 +148,7 @@ def test_forgetting_bound_pods_equals_cluster_built_without_them(
         assert same_evaluation(usage, cluster.table().usage_for_cycle(), pod_shape(each))
 
 
+@pytest.mark.slow
 @MANY
 @given(
     crowded_clusters(),

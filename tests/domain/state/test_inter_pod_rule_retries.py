@@ -309,6 +309,7 @@ class RandomCluster:
             self.story.append(ev.PodDeleted(key=found.key, uid=found.uid, group=found.group, node=found.node))
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**32))
 def test_no_schedulable_entity_misses_retry_under_random_inter_pod_rules(seed: int) -> None:
     town = RandomCluster(Random(seed))

@@ -88,6 +88,7 @@ def test_lookup_prefers_existing_job_to_deleted_one_of_same_name(record: Advisin
     assert _look_up(record, "etl") == _look_up(record, "job/etl") == ["default/etl-new"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("text", ["etl", "etl-a", "gang", "llama", "sync"])
 def test_lookup_prefers_exact_deleted_name_to_partial_existing_name(record: Advising, text: str) -> None:
     deleted = _look_up(record, text)

@@ -37,6 +37,7 @@ def cards_of_node(cluster):
     return GpuCounts(cluster.state).of_node(name)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("way", WAYS)
 def test_redaction_preserves_gpu_counts_of_nodes_and_jobs(redacted, way):
     cluster = redacted(*node_objects(way), *job_with(way, "secret", 3, "Running", "Unbound"))

@@ -46,7 +46,7 @@ def _check_prunes(cluster: Cluster, *, step: int) -> None:
             assert replay(StoredLog(shared.log)).same
 
 
-@pytest.mark.slow(one_in=7)
+@pytest.mark.slow(one_in=7, ci_one_in=3)
 @pytest.mark.parametrize(
     "path", [*NATIVE, *sorted(FOREIGN.glob("*/*.jsonl*"))][::8], ids=lambda path: path.stem
 )
@@ -57,6 +57,7 @@ def test_pruned_recording_redacts_to_same_state_as_whole_and_replays(sqlite_stor
     _check_prunes(record.cluster, step=record.cluster.state.position // 3)
 
 
+@pytest.mark.slow
 def test_names_known_only_from_pruned_events_are_redacted_too(sqlite_store: Store) -> None:
     host, runs = node("secret-node"), pod("secret-a", namespace="secret")
     waits = pod("secret-b", cpu="999", namespace="secret")

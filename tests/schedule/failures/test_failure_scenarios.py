@@ -166,6 +166,7 @@ def test_job_moves_to_other_nodes_after_a_node_refuses_its_pod_once(cluster_of, 
     assert [each.node for each in cluster.told(ev.NodeRefused)] == ["n0"]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("fault", REFUSING)
 def test_job_retries_only_node_with_backoff_and_starts_after_its_repair(cluster_of, fault):
     cluster = cluster_of(1)
@@ -190,6 +191,7 @@ def test_replacement_pods_back_off_from_refusing_node_without_controller_backoff
     assert cluster.nodes_of(web) == ["n0"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("size", [1, 2])
 @pytest.mark.parametrize("fault", REFUSING)
 def test_cordon_and_uncordon_end_the_avoidance_of_a_repaired_node(cluster_of, fault, size):
@@ -206,6 +208,7 @@ def test_cordon_and_uncordon_end_the_avoidance_of_a_repaired_node(cluster_of, fa
     assert len(cluster.nodes_of(train)) == size
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("fault", [Fault.REJECTS, Fault.DENIED_LATE])
 def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cluster_of, fault):
     cluster = cluster_of(2)
@@ -251,6 +254,7 @@ def test_gang_that_holds_nodes_does_not_retry_the_refusing_node(cluster_of):
     assert cluster.times_of(ev.NodeRefused)[-1] < cluster.times_of(ev.NodesHeld)[-1]
 
 
+@pytest.mark.slow
 def test_a_preemptor_waits_for_its_victims_and_does_not_return_to_the_refusing_node(cluster_of):
     cluster = cluster_of(3)
     cluster.submit("blue/quick", grace_s=5)
@@ -325,6 +329,7 @@ def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_no
     assert seconds_between(cluster.times_of(ev.PodEvicted)) == [30 + 60, 30 + 120, 30 + 240, 30 + 480]
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("size", [1, 2])
 def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, size):
     cluster = cluster_of(6)
@@ -341,6 +346,7 @@ def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, siz
     assert len(cluster.nodes_of(urgent)) == size
 
 
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @pytest.mark.parametrize("seconds", [10, 25, 40, 55, 70, 600])
 def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_of, seconds):
     cluster = cluster_of(6)

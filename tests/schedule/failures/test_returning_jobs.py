@@ -97,6 +97,7 @@ def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster)
     assert "its nodes are no longer kept" in summaries(cluster, cluster.train)
 
 
+@pytest.mark.slow
 def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):
     began = cluster.objects.now
     while not runs(cluster, cluster.small):
@@ -142,6 +143,7 @@ def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster
     assert (runs(cluster, holder), runs(cluster, train)) == (True, False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 2], ids=["a Pod", "a gang"])
 def test_preemptor_rejected_by_kubelet_backs_off_between_evictions(cluster_of, size):  # noqa: F811
     cluster = cluster_of(size)
@@ -184,6 +186,7 @@ def test_evicted_gang_gets_a_node_hold_after_its_kept_capacity_expires(cluster_o
     assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/train"]
 
 
+@pytest.mark.slow
 def test_refused_binding_does_not_release_capacity_kept_for_crashed_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     train = cluster.submit("red/train", 2)
@@ -265,6 +268,7 @@ def test_evicted_gang_does_not_block_node_hold_of_identical_gang(cluster_of):  #
     assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/twin"]
 
 
+@pytest.mark.slow
 def test_crashing_gang_backs_off_preemption_for_members_above_minimum(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("green/top", gpus=4, priority=1000)
@@ -274,6 +278,7 @@ def test_crashing_gang_backs_off_preemption_for_members_above_minimum(cluster_of
     assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 9
 
 
+@pytest.mark.slow
 def test_refused_binding_does_not_reset_eviction_backoff_of_crashing_gang(cluster_of):  # noqa: F811
     cluster = cluster_of(3)
     cluster.kubelets.break_node("n2", Fault.DENIED_LATE)
@@ -372,6 +377,7 @@ def test_elastic_gang_at_its_minimum_does_not_block_node_hold_of_pod(cluster_of)
     assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/blue/later"]
 
 
+@pytest.mark.slow
 def test_binding_failure_long_after_crash_preserves_gang_queue_timestamp(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_for_lost_member_us=None)
     cluster.submit("blue/first", 2, work=5 * HOUR)
@@ -452,6 +458,7 @@ def test_why_names_lost_pods_of_gang_and_advises_waiting_for_job_backoff(cluster
     assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
 
 
+@pytest.mark.slow
 def test_why_finds_remedy_while_another_gang_keeps_nodes_without_pods(cluster):
     cluster.kubelets.add_node("n5")
     huge = cluster.submit("green/huge", 7)

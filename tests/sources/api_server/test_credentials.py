@@ -120,6 +120,7 @@ def test_exec_plugin_runs_once_and_its_token_is_reused(
     assert set(_sent_authorizations(tmp_path, server, _plugin(tmp_path, version))) == {"Bearer alice-1"}
 
 
+@pytest.mark.slow
 def test_exec_plugin_runs_again_when_its_credentials_have_expired(
     server: ScriptedApiServer, tmp_path: Path
 ) -> None:
@@ -190,6 +191,7 @@ def test_expired_missing_or_multiline_token_fails_before_any_request(
     assert server.requests == []
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("scheme", ["http://", "", "http://alice:secret@"])
 def test_credentials_are_never_sent_over_plain_http(tmp_path: Path, scheme: str) -> None:
     (tmp_path / "token").write_text("abc")

@@ -121,6 +121,11 @@ def pytest_configure(config: pytest.Config) -> None:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
 
 
+def _needs_real_system(item: pytest.Item) -> bool:
+    reasons = " ".join(mark.kwargs["reason"] for mark in item.iter_markers("skipif")).lower()
+    return "chromium" in item.fixturenames or any(word in reasons for word in NEEDED)
+
+
 def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bool:
     """The first case always runs, except in `make test` if the mark has no `one_in`."""
     step = rounds(one_in, ci=ci_one_in, full=1)
@@ -129,8 +134,8 @@ def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bo
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out cases of `slow` tests, unless tests were chosen by name."""
-    is_chosen = config.getoption("keyword") or any("::" in word for word in config.args)
+    """Leave out what is too much for the size, unless tests or their files were chosen by name."""
+    is_chosen = config.getoption("keyword") or any(".py" in word for word in config.args)
     if is_chosen or config.getoption("--rewrite-golden", default=False):
         return
     numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
@@ -138,6 +143,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         mark = item.get_closest_marker("slow")
         number = next(numbers[item.nodeid.partition("[")[0]])
-        (kept if mark is None or _is_slow_case_run(number, **mark.kwargs) else left_out).append(item)
+        is_run = mark is None or _is_slow_case_run(number, **mark.kwargs)
+        (kept if is_run and not (SIZE == "few" and _needs_real_system(item)) else left_out).append(item)
     config.hook.pytest_deselected(items=left_out)
     items[:] = kept

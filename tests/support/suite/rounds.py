@@ -14,5 +14,5 @@ if SIZE not in ("few", "ci", "full"):
 
 
 def rounds(few: T, *, ci: T | None = None, full: T) -> T:
-    """Return the value for the size of this run. Without `ci`, CI does as much as `make test-all`."""
-    return {"few": few, "ci": full if ci is None else ci, "full": full}[SIZE]
+    """Return the value for the size of this run. Without `ci`, CI does as few rounds as `make test`."""
+    return {"few": few, "ci": few if ci is None else ci, "full": full}[SIZE]

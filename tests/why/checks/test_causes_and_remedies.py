@@ -128,6 +128,7 @@ def half_created(kind, name, size):
     return [owner, *(pod(f"{name}-worker-{index}", owner) | running for index in range(2))]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("kind", "sizes", "hard", "victims"),
     [
@@ -150,6 +151,7 @@ def test_half_created_jobs_sharing_resource_quota_are_in_deadlock(kind, sizes, h
         assert (len(first.subjects), first.proved, first.stops_no_work) == (victims, True, True)
 
 
+@pytest.mark.slow
 def test_borrowed_cpu_that_prevents_reclaim_is_named_with_quota_remedy():
     main = remedied_findings(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
     assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)

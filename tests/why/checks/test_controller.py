@@ -184,6 +184,7 @@ def test_why_exits_0_if_started_1_if_not_and_2_if_not_found(tmp_path, name, code
     assert run(["why", name, "-n", "team", "-f", str(tmp_path / "all.json")], "ganger") == code
 
 
+@pytest.mark.slow(one_in=2)
 def test_why_route_finds_a_job_only_in_the_requested_namespace(store, tmp_path):
     api, file = Api(store), tmp_path / "changes.json"
     file.write_text("\n".join(map(json.dumps, added(NODE, batch_job(suspend=True)))))

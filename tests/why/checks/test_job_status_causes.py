@@ -61,6 +61,7 @@ def editable_case(name, kind):
     return objects, found, f"{kind}/{found['metadata']['namespace']}/{found['metadata']['name']}"
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("name", CASES)
 def test_saved_operator_cases_give_expected_exit_code_and_cause(ganger, name):
     asked, (headline, words) = ("why", *CASES[name]["ask"], "-f", dump(name)), TOLD[name]

@@ -199,6 +199,7 @@ _STEPS = st.tuples(
 )
 
 
+@pytest.mark.slow(one_in=2)
 @settings(max_examples=rounds(3, full=100))
 @given(steps=st.lists(_STEPS, min_size=2, max_size=6))
 def test_why_findings_match_the_reservations_in_random_clusters(new_log, steps):

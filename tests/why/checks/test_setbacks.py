@@ -114,6 +114,7 @@ def test_avoided_node_finding_names_node_reason_and_remedies(staged, fault, seco
     assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("priority", [0, 100])
 def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(staged, priority):
     cluster = staged(5)
@@ -400,6 +401,7 @@ def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
 # Any failure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [3, 5, 6])
 def test_no_waiting_job_of_failing_cluster_is_reported_as_fitting(sqlite_store, seed):
     run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()

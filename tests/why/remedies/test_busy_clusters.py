@@ -78,7 +78,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=4, ci_one_in=3)
 @pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_path, capsys, monkeypatch):
     cluster = BusyCluster(number, waiting=40)
@@ -114,6 +114,7 @@ def recorded_day(tmp_path_factory):
         yield Cluster.open(store, "default", clock=VirtualClock(0))
 
 
+@pytest.mark.slow
 def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_day):
     jobs = recorded_day.state.read_objects["Job.batch"]
     rows = csv.DictReader((DAY / "reclaim.csv").read_text().splitlines())

@@ -42,6 +42,7 @@ def kinds(told):
 
 @pytest.mark.parametrize("make", [native, under_kueue])
 class TestRack:
+    @pytest.mark.slow(one_in=3)
     @pytest.mark.parametrize(
         ("spec", "words", "commands"),
         [
@@ -59,6 +60,7 @@ class TestRack:
         assert "tolerate" not in kinds(told)
         assert not any("which tolerations" in each.text for each in told.findings)
 
+    @pytest.mark.slow(one_in=2)
     @pytest.mark.parametrize("taints", [[POOL], [POOL, XID], [LEAVING]])
     def test_non_fault_taint_is_named_but_no_remedy_removes_it(self, make, taints):
         told = ask_why(make, {"taints": taints})

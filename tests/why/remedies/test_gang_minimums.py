@@ -82,6 +82,7 @@ def test_remedy_lowers_min_available_label_on_pods_not_the_job():
     assert offered(JOB, {"labels": labels}) == ["lower the label min-available of its Pods"]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("size", "others", "expected"),
     [

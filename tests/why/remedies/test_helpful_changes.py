@@ -439,7 +439,7 @@ def test_expected_remedies_are_offered_and_each_starts_the_job(
         assert starts_after(again.cluster, again.clock, kind, key, proved), Audience().render(proved.phrase)
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=31, ci_one_in=3)
 @pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
 @pytest.mark.parametrize(("make", "subject"), [pytest.param(*case.values[:2], id=case.id) for case in CASES])
 def test_trial_of_each_proved_remedy_starts_job_now_and_in_the_past(
@@ -570,6 +570,7 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
     return [first, later]
 
 
+@pytest.mark.slow
 @settings(
     max_examples=rounds(6, full=100),
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],

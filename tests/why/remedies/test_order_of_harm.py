@@ -41,7 +41,7 @@ def assert_harmless_first(remedies):
     assert others == sorted(others), [each.change for each in remedies]
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("name", SAVED)
 def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
     with case_of(SAVED[name](), "Job/default/any") as case:
@@ -51,6 +51,7 @@ def test_remedies_that_stop_pods_rank_last_in_saved_clusters(name):
             )
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(8, full=100), deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
 def test_remedies_that_stop_pods_rank_last_in_random_clusters(used, asked):
@@ -70,6 +71,7 @@ def test_delete_remedy_targets_pod_not_its_kai_generated_pod_group():
     assert deletion.change == "delete Pod small-0"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("other", "offered"),
     [

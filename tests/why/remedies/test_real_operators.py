@@ -11,6 +11,7 @@ from support.paths import DATA
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "remedies" / "cases.json.gz").read_bytes()))
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("name", "kind", "proved", "has_commands", "words"),
     [

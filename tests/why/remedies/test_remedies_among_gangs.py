@@ -67,6 +67,7 @@ def with_minimum(minimum):
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(15, full=100), deadline=None, suppress_health_check=list(HealthCheck))
 @given(
     uses=st.lists(st.sampled_from(["free", "cordoned", "notebook", "full"]), min_size=1, max_size=5),

@@ -35,6 +35,7 @@ def stops_another(holder, requests, **spec):
     return any(each.loses or each.evicts or "delete" in " ".join(each.commands) for each in told.would_help)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("owner", "fields", "requests", "may_stop"),
     [

@@ -214,6 +214,7 @@ ACTIONS = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
 def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, actions):
     with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:

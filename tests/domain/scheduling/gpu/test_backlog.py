@@ -130,7 +130,8 @@ def one_bucket_per_entity(capacity, of_class):
     return [(entry[0], iter([entry])) for entry in entries]
 
 
-@settings(max_examples=rounds(6, full=40), phases=[Phase.generate])  # a smaller seed is no simpler
+@pytest.mark.slow
+@settings(max_examples=rounds(4, full=40), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32))
 def test_backlog_optimizations_give_same_events_and_timers_as_full_scan(seed):
     fast = random_backlog(seed)
@@ -167,6 +168,7 @@ def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
     return calls
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("gpus", "spec", "settings"),
     [

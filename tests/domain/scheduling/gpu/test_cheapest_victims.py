@@ -138,6 +138,7 @@ def jobs(draw):
     return found
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(60, full=100))
 @given(
     jobs(),

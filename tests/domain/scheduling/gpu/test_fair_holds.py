@@ -52,6 +52,7 @@ def test_node_with_service_pod_is_held_only_if_pod_has_active_deadline(deadline,
     assert cluster.submit(job("big", 8)).run(60).held() == held
 
 
+@pytest.mark.slow
 def test_hold_overtaken_by_higher_priorities_pauses_with_growing_backoff():
     cluster = GpuCluster(*nodes(2), **QUICK).submit(job("high-0", 1, runs=30, **HIGH), job("big", 8, 2))
     for number in range(1, 25):

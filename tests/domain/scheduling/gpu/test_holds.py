@@ -23,6 +23,7 @@ def busy_cluster(count=4, **settings):
     return cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("policy", "starts"), [("gpu", True), ("kube-scheduler", False)])
 def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
     settings = {"holdAfter": "20s"} if policy == "gpu" else {}
@@ -33,6 +34,7 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(policy, starts):
     assert bool(cluster.nodes_of("big")) is starts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("launcher", [[], [pod("launcher", group="big", restartPolicy="Never")]])
 def test_gang_starts_in_bounded_time_under_stream_of_similar_jobs(launcher):
     """The gang starts while the stream goes on, so a longer stream would change nothing."""

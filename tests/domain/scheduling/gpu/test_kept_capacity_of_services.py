@@ -83,6 +83,7 @@ def test_no_capacity_is_kept_for_pod_preempted_by_another_scheduler(kind, is_lat
     assert remove(cluster, "web-1", grace=0).node_of("other") == "n1"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("pod_first", [True, False], ids=["the Pod is reported first", "its controller is"])
 @pytest.mark.parametrize(
     ("kind", "change"),

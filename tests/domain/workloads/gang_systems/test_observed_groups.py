@@ -312,7 +312,7 @@ def test_failed_scheduling_event_count_becomes_attempt_count_in_why(tmp_path: Pa
     assert (told.attempts, told.summary) == (5, "no room")
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=9, ci_one_in=3)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_relisting_unchanged_objects_appends_no_log_events(path: Path, tmp_path: Path) -> None:
     changes = read_changes(path)

@@ -188,7 +188,7 @@ def test_prune_preserves_current_objects_and_redaction_removes_all_names(tmp_pat
         assert len(events_about(redacted.state, hidden.namespace, hidden.uid)) == 2
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=9, ci_one_in=3)
 @pytest.mark.parametrize("path", REPORTS, ids=lambda path: path.parent.name)
 def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, path):
     def causes(cluster):
