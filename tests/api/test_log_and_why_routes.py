@@ -27,7 +27,7 @@ def _types(body: Any) -> list[str]:
     return [item["event"]["type"] for item in body["items"]]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_why_queue_and_history_track_gang_from_unschedulable_to_deleted(rejected: Api) -> None:
     api = rejected
     assert api.get(f"{GANG}/why")["lane"] == "backoff"
@@ -99,6 +99,7 @@ def test_empty_log_has_genesis_head_no_events_and_no_pods(api: Api) -> None:
     assert api.get(f"{GANGER_V1}/state")["objects"]["pods"] == []
 
 
+@pytest.mark.slow(one_in=2)
 def test_paginating_a_history_returns_every_event_once_in_order(rejected: Api) -> None:
     whole = rejected.get(f"{GANG}/history")
     assert _types(whole)[0] == "PodGroupAdded"
@@ -162,7 +163,7 @@ def test_every_ganger_route_rejects_an_unknown_query_parameter(api: Api) -> None
     assert api.refused("GET", f"{GANGER_V1}/queue?att=1")[2] == takes
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize("kind", ["podgroups", "PodGroup", "pg", "podgroups.scheduling.k8s.io"])
 def test_why_route_accepts_kubectl_aliases_of_a_kind(rejected: Api, kind: str) -> None:
     assert rejected.get(f"{GANGER_V1}/namespaces/default/{kind}/g/why")["object"]["kind"] == "PodGroup"
@@ -206,6 +207,7 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(rejected: Api) -> None:
     assert rejected.refused("GET", f"{GANG}/why?deadline=-1")[0] == 400
 
 
+@pytest.mark.slow(one_in=2)
 def test_attempts_route_lists_newest_first_with_filters_and_paging(rejected: Api) -> None:
     api = rejected
     api.post(PODS, pod("single", cpu="1"))

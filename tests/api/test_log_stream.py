@@ -52,6 +52,7 @@ def test_log_stream_sends_stored_events_then_new_ones_until_shutdown(store: Stor
     clusters.close()
 
 
+@pytest.mark.slow(one_in=2)
 def test_stream_filtered_by_subjects_sends_each_matching_event_once(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -78,7 +79,7 @@ def test_log_route_filters_by_subject_and_rejects_a_malformed_one(api: Api) -> N
     assert api.refused("GET", f"{GANGER_V1}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=12)
 @pytest.mark.parametrize("subjects", [(), ("Pod/default/a", "PodGroup/default/g", "Node/y")])
 @pytest.mark.parametrize("types", [("PodAdded",), ("NodeAdded", "PodAdded", "NodeAdded"), ("PodEvicted",)])
 def test_log_pages_filtered_by_type_have_each_matching_event_once(

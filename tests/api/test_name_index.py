@@ -33,7 +33,7 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
         assert all(_entries(index, "stays"))
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("separator", [" ", "-"], ids=["many words", "one word"])
 def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch, separator: str

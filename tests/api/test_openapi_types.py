@@ -146,6 +146,7 @@ def test_envelope_schema_rejects_a_wrong_type_payload_or_position(
     assert _schema_errors(document, "Envelope", event | change) != []
 
 
+@pytest.mark.slow
 def test_history_why_and_report_responses_validate_against_schemas(api: Api, document: Json) -> None:
     _refuse_train(api)
     answers = {

@@ -23,6 +23,7 @@ def hourly(api: Api) -> Api:
     return api
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("route", ROUTES)
 def test_since_and_until_accept_a_duration_with_or_without_minus(hourly: Api, route: str) -> None:
     answer = hourly.client.get(f"{GANGER_V1}/{route}?since=2.5h&until=30m")
@@ -38,6 +39,7 @@ def test_invalid_until_returns_400_naming_the_parameter_and_format(hourly: Api, 
     assert said.startswith('until: Invalid value: "2x": must be a position')
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("route", ["diff", "timeline"])
 def test_from_and_to_are_aliases_of_since_and_until(hourly: Api, route: str) -> None:
     path = f"{GANGER_V1}/{route}"

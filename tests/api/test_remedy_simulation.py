@@ -67,6 +67,7 @@ def test_each_remedy_links_to_a_page_with_its_simulated_effects(api: Api, at: in
         assert text in pages["addNodes"]
 
 
+@pytest.mark.slow
 def test_wait_remedy_has_no_whatif_link_and_changes_nothing(api: Api, at: int) -> None:
     page = Page(api.client.get(f"/ui{GANG}?at={at}").text)
     assert "wait for the end of PodGroup first" in page.text
@@ -86,7 +87,7 @@ def test_simulated_extra_node_goes_to_the_job_ahead_in_the_queue(api: Api, at: i
     assert "last starts at once" not in text
 
 
-@pytest.mark.slow(one_in=12, ci_one_in=3)
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
 )
@@ -113,6 +114,7 @@ def test_unhelpful_change_returns_404_listing_the_helpful_ones(api: Api, at: int
     assert message in Page(api.client.get(f"/ui{path}").text).text
 
 
+@pytest.mark.slow
 def test_simulation_stops_at_its_event_limit_and_reports_it(
     api: Api, at: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

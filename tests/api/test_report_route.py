@@ -10,6 +10,7 @@ from support.running.tokens import bearer, require_tokens
 REPORT = f"{GANGER_V1}/report"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("by", ["namespace", "queue", "size", "model", "label=team", "job"])
 def test_report_for_a_tenant_counts_only_its_own_jobs(api, tmp_path, by):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})

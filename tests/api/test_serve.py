@@ -156,6 +156,7 @@ def test_port_in_use_makes_serve_exit_2_without_a_traceback(tmp_path: Path) -> N
     assert "Traceback" not in told
 
 
+@pytest.mark.slow
 def test_database_outage_is_reported_with_the_password_masked(tmp_path, postgres, postgres_url):
     database = postgres_url.partition("?")[0].rpartition("/")[2]
     with serving(tmp_path, store=f"{postgres_url}&password=hunter2&sslpassword=hunter2") as server:

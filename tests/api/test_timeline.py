@@ -44,6 +44,7 @@ def test_timeline_of_a_pod_lists_its_attempts_and_the_jobs_using_its_gpus(moved:
     assert (held["resource"], held["amount"], held["until"]) == ("nvidia.com/gpu", "6", None)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("query", "code", "told"),
     [

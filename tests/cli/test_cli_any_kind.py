@@ -225,6 +225,7 @@ def lab_server() -> ScriptedApiServer:
     return server.answer(f"/apis/{API}/namespaces/team/trials", http_reply({"items": [trial]}))
 
 
+@pytest.mark.slow
 def test_why_resolves_custom_kinds_by_discovery_and_never_lists_secrets(ganger: Ganger, folder: Path) -> None:
     with lab_server().running() as server:
         access = "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-n", "team"

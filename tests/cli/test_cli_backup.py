@@ -33,6 +33,7 @@ def run_process(program: str, *words: str, stdin: bytes = b"") -> subprocess.Com
     )
 
 
+@pytest.mark.slow
 def test_backup_restored_into_a_new_store_gives_identical_answers(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:
@@ -52,6 +53,7 @@ def test_backup_restored_into_a_new_store_gives_identical_answers(
     assert ganger(*there, "delete", "pod", "held").code == 0
 
 
+@pytest.mark.slow
 def test_backup_and_restore_work_through_stdout_and_stdin(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:

@@ -77,6 +77,7 @@ def test_the_plugin_takes_the_flags_of_kubectl(
     assert {request.headers[header] for request in cluster.requests} == {value}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("line", ["why x", "queue", "diff --from a.yaml", "dump-command", "record"])
 def test_every_command_that_reads_a_cluster_honours_the_as_flag(
     plugin: Plugin, cluster: ScriptedApiServer, folder: Path, line: str

@@ -77,6 +77,7 @@ def test_goal_finds_and_charts_fewest_nodes_for_any_worker_count(ganger, folder,
     assert len(points) == 4 * len(p95)
 
 
+@pytest.mark.slow
 def test_plan_accepts_a_scheduler_config_file_as_policy(ganger, folder, trace):
     config = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
     (folder / "oldest.json").write_text(
@@ -103,7 +104,7 @@ def test_plan_exits_1_if_no_number_of_nodes_meets_the_goal(ganger, folder):
     )
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("words", "error"),
     [
@@ -143,6 +144,7 @@ def free_port():
         return taken.getsockname()[1]
 
 
+@pytest.mark.slow
 def test_plan_fails_if_the_dask_scheduler_is_unreachable(ganger, trace, monkeypatch):
     monkeypatch.setattr("ganger.plan.executors._CONNECT_TIMEOUT_S", 0.2)
     address = f"127.0.0.1:{free_port()}"

@@ -30,6 +30,7 @@ def test_policy_annotation_has_settings_but_no_user_chosen_names():
     assert "team" not in (GPU + OWN).lower()
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("annotation", "said", "code", "text"),
     [

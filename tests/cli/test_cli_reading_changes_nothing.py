@@ -93,6 +93,7 @@ def test_old_or_read_only_sqlite_store_is_read_without_being_changed(revision, m
     kept.chmod(0o755)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("revision", "mode", "is_changed"),
     [(REVISION, 0o644, True), (REVISION, 0o444, False), ("0009", 0o644, False)],

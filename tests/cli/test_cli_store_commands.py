@@ -254,6 +254,7 @@ def test_diverging_replay_prints_recorded_and_recomputed_values(folder: Path, ga
     ]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", ["log.jsonl", "log.jsonl.zst", "-"])
 def test_exported_log_imports_into_a_new_cluster_with_the_same_head(
     memory_cluster: MemoryCluster, ganger: Ganger, name: str

@@ -37,6 +37,7 @@ def commands() -> Iterator[tuple[str, click.Command]]:
             yield from [(f"{name} {sub}", each) for sub, each in subcommands.items()] or [(name, command)]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("program", ["ganger", main.KUBECTL_PLUGIN])
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
 def test_store_and_cluster_flags_work_before_and_after_every_command(
@@ -58,6 +59,7 @@ def test_store_and_cluster_flags_work_before_and_after_every_command(
     assert seen == [Settings("s.db", "lab")] * len(lines)
 
 
+@pytest.mark.slow
 def test_output_is_the_same_with_store_flags_before_or_after_the_command(
     ganger: Ganger, memory_cluster: MemoryCluster
 ) -> None:

@@ -34,6 +34,7 @@ def test_ui_shows_a_dump_read_only_as_of_the_time_it_was_saved(tmp_path: Path) -
         assert process.stderr.read() == ""
 
 
+@pytest.mark.slow
 def test_ui_on_a_dump_serves_log_hashes_and_refuses_to_save_a_fork(tmp_path: Path) -> None:
     with running_ui(tmp_path, "--no-browser", "-f", SAVED) as process, client_of(process) as client:
         head = client.get("/ganger/v1/log/head").json()
@@ -43,7 +44,7 @@ def test_ui_on_a_dump_serves_log_hashes_and_refuses_to_save_a_fork(tmp_path: Pat
         assert stop(process) == 0
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
 def test_ui_opens_the_browser_and_stops_on_sigterm_or_sighup(tmp_path: Path, number: int) -> None:
     with running_ui(tmp_path, "-f", SAVED, browser="/bin/echo opened %s") as process:

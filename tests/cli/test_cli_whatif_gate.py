@@ -103,6 +103,7 @@ def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
     assert ask([job(suspend=True)], "--require-start", "--deadline", "0").code == 1
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("manifest", "change"),
     [

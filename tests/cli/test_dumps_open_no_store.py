@@ -10,6 +10,7 @@ from support.questions.creating import job
 OWNER = {"apiVersion": "batch/v1", "controller": True, "kind": "Job", "name": "train", "uid": "u"}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("question", "code"),
     [

@@ -111,7 +111,7 @@ def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
     return outcome(cluster.state)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_worker_killed_at_any_step_binds_no_partial_gang_and_is_resumed(
     location: str, killer: Killer
 ) -> None:

@@ -178,6 +178,7 @@ def test_policy_values_are_mounted_as_config_and_changes_restart_pods(tmp_path: 
     assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("mode", ["scheduler", "recorder"])
 @pytest.mark.parametrize("kinds", [[], [ELASTIC_KIND]], ids=["none", "one"])
 def test_custom_kinds_are_mounted_as_a_file_and_get_watch_permission(

@@ -38,7 +38,7 @@ def _parsed(words: list[str]) -> dict[str, Any]:
     return context.params
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @each_variant
 def test_container_ports_and_probes_match_the_command_arguments(folder: Path, tmp_path: Path) -> None:
     mount_certificate(tmp_path)
@@ -125,13 +125,14 @@ def test_documented_kustomize_overlay_builds_and_sets_the_image(folder: Path, tm
     assert {each["image"] for _, each in containers(tmp_path)} == {f"registry.example.com/ganger:{VERSION}"}
 
 
+@pytest.mark.slow
 def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path: Path) -> None:
     _write_overlay(OVERLAY + RESTORE, SQLITE, tmp_path)
     restored = {"name": "GANGER_STORE", "value": "/var/lib/ganger/restored.db"}
     assert [restored in each["env"] for _, each in containers(tmp_path)] == [True, True]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("folder", "patch"),
     [(POSTGRESQL, ""), (SCHEDULER, ""), (SQLITE, OPENSHIFT)],

@@ -36,6 +36,7 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> list[CommandResult]:
     return run_page(page, page.parent, "quickstart")
 
 
+@pytest.mark.slow
 def test_quickstart_commands_exit_with_documented_codes(told: list[CommandResult]) -> None:
     assert [(each.command.removeprefix("ganger "), each.code) for each in told] == COMMANDS_AND_CODES
 
@@ -51,6 +52,7 @@ DETAILS = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("index", "texts"),
     [

@@ -61,6 +61,7 @@ def _start_then_replace_member(live: Live) -> None:
     live.apply(node("n9", gpu=8), pod("late", gpu=8), pod("big-1", gpu=9, group="big")).settle()
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("subject", "change", "since"),
     [

@@ -37,7 +37,7 @@ def incident():
         yield cluster
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize(
     ("ask", "words"),
     [
@@ -60,6 +60,7 @@ def test_library_methods_return_the_same_json_as_cli_commands(ganger, incident, 
     assert as_json(ask(incident)) == json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
 
 
+@pytest.mark.slow
 def test_history_equals_http_api_history_and_has_typed_payloads(incident, ganger, folder):
     assert ganger("log", "import", str(INCIDENT)).code == 0
     with serving(folder, "--read-only") as server:

@@ -61,6 +61,7 @@ def _objects(name: str) -> dict[str, Any]:
     return as_listed(recorded(FILES[name].recording)[: FILES[name].changes])
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("name", ["native", "one-more-node", "kueue-lent", *FILES, *SYMPTOMS])
 def test_example_cluster_files_match_their_recordings(name: str, request: pytest.FixtureRequest) -> None:
     path, text = EXAMPLES / f"{name}.json", json.dumps(_objects(name), indent=1) + "\n"

@@ -62,6 +62,7 @@ def test_readme_output_blocks_match_actual_command_output(
     golden_block(README, line, done.stdout)
 
 
+@pytest.mark.slow
 def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: Path, venv: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])

@@ -87,6 +87,7 @@ def _pytest(
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ci", "skipped", "expected"),
     [

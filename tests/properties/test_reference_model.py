@@ -322,7 +322,7 @@ def scenarios() -> list[Any]:
     ]
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=3)
 @pytest.mark.parametrize("path", scenarios())
 def test_model_gives_the_expected_kubernetes_result_for_each_scenario(path: Path) -> None:
     Scenario().run(steps_of(path))

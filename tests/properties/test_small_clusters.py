@@ -16,13 +16,11 @@ from ganger.domain.log import events as ev
 from support.comparing.model_checker import CheckedCluster
 from support.objects.memory_clusters import MemoryCluster
 from support.objects.small_clusters import play
-
-_CASES = settings().max_examples ** 2 // 16
-"""625 in CI, and a few while one works."""
+from support.suite.rounds import rounds
 
 
 @pytest.mark.slow
-@settings(max_examples=_CASES)
+@settings(max_examples=rounds(6, ci=40, full=625))
 @given(seed=st.integers(0, 2**32 - 1), scarce=st.booleans())
 @example(seed=16_954_250, scarce=False)  # a gang that evicts the last Pod with a rule about others
 def test_every_scheduling_decision_matches_the_reference_model(seed: int, scarce: bool) -> None:

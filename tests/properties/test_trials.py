@@ -86,6 +86,7 @@ def test_trial_on_forked_state_has_same_outcome_as_on_a_full_copy(store, data):
         assert trial_outcome(live, edits) == cheap
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(6, full=150), deadline=None)
 @given(st.data(), st.booleans())
 def test_state_fork_and_its_origin_do_not_affect_each_other(store, data, share_pods):

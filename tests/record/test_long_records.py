@@ -32,7 +32,7 @@ from support.stores.waiting import wait_for
 from support.suite.rounds import rounds
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_backup_taken_during_writes_and_prunes_restores_and_resumes_recording(
     store: Store, tmp_path: Path
 ) -> None:

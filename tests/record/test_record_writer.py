@@ -63,6 +63,7 @@ def _pods(*keys: str) -> list[Observation]:
     return [seen(listed_pod(key)) for key in keys]
 
 
+@pytest.mark.slow(one_in=2)
 @EACH_RECORDING
 def test_observer_restored_from_journal_emits_the_same_events(
     path: Path, monkeypatch: pytest.MonkeyPatch
@@ -79,7 +80,7 @@ def test_observer_restored_from_journal_emits_the_same_events(
         pages = [page.body] if page.complete else [*pages, page.body]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @given(path=st.sampled_from(PATHS), data=st.data())
 @settings(max_examples=rounds(5, full=100))
 def test_restarts_change_no_byte_of_the_log(

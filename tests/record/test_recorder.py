@@ -131,6 +131,7 @@ def test_restarted_recorder_resumes_without_relist_or_duplicate_events(recording
     assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version"}
 
 
+@pytest.mark.slow
 def test_recorder_relists_once_when_the_observer_revision_changes(
     recording: Recording, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -226,6 +227,7 @@ def test_recorder_refuses_to_start_if_pods_are_forbidden(recording: Recording) -
     assert recording.types() == []
 
 
+@pytest.mark.slow
 def test_restart_may_add_recorded_namespaces_but_not_drop_them(recording: Recording) -> None:
     recording.server.forbidden.add(NAMESPACE)
     for name in "bc":
@@ -238,7 +240,7 @@ def test_restart_may_add_recorded_namespaces_but_not_drop_them(recording: Record
         pass
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("committed", [False, True], ids=["refused", "committed, but the answer is lost"])
 def test_recorder_retries_failed_store_write_without_loss_or_duplicates(
     recording: Recording, monkeypatch: pytest.MonkeyPatch, committed: bool
@@ -305,6 +307,7 @@ def test_recorder_logs_advice_for_each_unschedulable_pod(
     assert len(list(recording.cluster.log.events_of_type("Advised"))) == 2
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("namespaces", [(), ("default",)])
 def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tuple[str, ...]) -> None:
     recording.server.put(POD, refused(pod("waits")))
@@ -389,6 +392,7 @@ def test_why_cannot_tell_for_unparsable_node_but_ignores_nonexistent_node(
     assert why(recording.cluster, POD, "default/large").finding.startswith("cannot tell") is exists
 
 
+@pytest.mark.slow
 def test_role_without_quota_permissions_gives_one_warning_and_no_gap(
     recording: Recording, caplog: pytest.LogCaptureFixture
 ) -> None:

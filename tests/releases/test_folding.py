@@ -36,7 +36,7 @@ def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path)
         assert list(differences(folded[-1], described(cluster.state))) == []
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("log", LOGS)
 def test_replay_of_old_release_log_matches_or_reports_earlier_rules(log, tmp_path, capsys):
     run(["--store", unpacked(log, tmp_path), "replay", "-o", "json"])

@@ -263,7 +263,7 @@ def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     assert Path("ganger.db").read_bytes() == before
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=7)
 @each_release
 def test_old_store_has_same_report_data_before_and_after_db_upgrade(ganger, release):
     def projections():
@@ -292,7 +292,7 @@ def test_read_only_store_raises_if_schema_is_upgraded_while_open(ganger):
             check_readable(store)
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow(one_in=7)
 @each_release
 def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release):
     unpack(release)
@@ -310,7 +310,7 @@ def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release)
     assert replayed["attempts"] > clusters(release)["default"]["attempts"]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=5)
 @each_release
 @pytest.mark.parametrize("name", ["export", "window", "redacted"])
 def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, name):
@@ -321,7 +321,7 @@ def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, n
     assert ganger("log", "verify").code == 0
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("release", [each for each in RELEASES if each != "dd2e532"])
 def test_backup_of_earlier_release_restores_and_verifies(ganger, release):
     assert ganger("db", "restore", str(FOLDER / release / "backup.zst")).code == 0

@@ -199,6 +199,7 @@ def test_concurrent_report_or_prune_leaves_projection_and_cache_correct(store, b
     assert load_cache(log).position == log.head().position
 
 
+@pytest.mark.slow
 def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url, postgres_store, batches):
     log = filled_log(postgres_store, batches[:40])
     build_projection(open_cluster(log))
@@ -211,6 +212,7 @@ def test_read_only_role_gets_full_projection_without_updating_cache(postgres_url
     assert load_cache(log) == before
 
 
+@pytest.mark.slow
 def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_store, batches):
     log = filled_log(sqlite_store, batches)
     cluster = open_cluster(log, now=log.head().at + 9_999 * SECOND)
@@ -251,6 +253,7 @@ def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batc
     assert (found.end, len(found.notes)) == (end, notes)
 
 
+@pytest.mark.slow
 def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
     cluster = open_cluster(filled_log(sqlite_store, batches), now=batches[-1].at)
     *gaps, effect = build_timeline(cluster).notes

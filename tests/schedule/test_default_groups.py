@@ -29,7 +29,7 @@ def without_gang(gpus):
     return world
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("way", [*(each for each in WAYS if each != "native"), "Kueue"])
 @pytest.mark.parametrize("order", ORDERS, ids=str)
 def test_declared_gang_overrides_basic_pod_group_in_any_event_order(way, order):

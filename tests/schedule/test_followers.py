@@ -171,6 +171,7 @@ def test_gpu_policy_is_only_proved_remedy_for_circular_wait_if_gang_fits(sqlite_
     ]
 
 
+@pytest.mark.slow
 def test_why_of_blocked_leader_proves_adding_nodes_or_deleting_a_job(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 3)
     world.see(unit.job, *(pod(f"on-{name}", on=name, phase="Running") for name in ("b1", "c1")))

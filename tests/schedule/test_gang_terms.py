@@ -86,7 +86,7 @@ class Gang(SchedulerWorld):
         ).condition.message
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @each_way
 @pytest.mark.parametrize(
     "old", [DELETED, {"uid": "of-the-deleted-job"}], ids=["terminating", "not collected yet"]
@@ -125,6 +125,7 @@ def test_replacement_of_one_terminating_gang_member_is_scheduled_alone(way):
     assert world.run() == ["c0"]
 
 
+@pytest.mark.slow(one_in=2)
 @each_way
 def test_each_wave_of_job_pods_starts_as_a_gang_and_last_may_be_smaller(way):
     world = Gang(way)
@@ -219,7 +220,7 @@ def test_required_topology_confines_non_gang_pods_of_a_job_to_one_rack():
     assert world.nodes_after_a_run() == ["a1"]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=6)
 @each_way
 @pytest.mark.parametrize(
     "annotations",

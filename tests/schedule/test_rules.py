@@ -329,6 +329,7 @@ def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_s
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("scheduler", "priority", "size", "helps"),
     [

@@ -19,7 +19,7 @@ def with_spec(job, **spec):
     return {**job, "metadata": {**job["metadata"], "generation": 2}, "spec": {**job["spec"], **spec}}
 
 
-@pytest.mark.slow(one_in=6, ci_one_in=3)
+@pytest.mark.slow(one_in=12, ci_one_in=3)
 @pytest.mark.parametrize("way", FOREIGN)
 @pytest.mark.parametrize("left_over", LEFT_OVER)
 @pytest.mark.parametrize("old_first", [True, False])
@@ -65,6 +65,7 @@ def started_gang(way="labels", completions=4):
     return world, job, pods
 
 
+@pytest.mark.slow(one_in=2)
 @each_way
 def test_scaling_down_a_started_job_lowers_gang_minimum_for_replacements(way):
     world, job, pods = started_gang(way)

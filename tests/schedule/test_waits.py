@@ -103,7 +103,7 @@ def test_future_or_absurd_creation_timestamp_starts_the_wait_now(hours):
     assert world.waited() == (0, True)
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=4)
 @each_way
 @pytest.mark.parametrize("workload_first", [True, False])
 def test_admitted_gang_reserves_nodes_at_once_and_wait_survives_eviction(way, workload_first):

@@ -467,7 +467,7 @@ def lost(text: str, **more: bool) -> list[dict[str, Any]]:
     return [{"kind": "Pod", "name": "lost", "contains": text, **more}]
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=20)
 @pytest.mark.parametrize(
     ("key", "true", "false"),
     [

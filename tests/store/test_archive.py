@@ -156,6 +156,7 @@ def swap_lines(archive: bytes) -> bytes:
     return b"".join([*lines[:3], lines[4], lines[3], *lines[5:]])
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("change", "line", "position", "message"),
     [
@@ -263,6 +264,7 @@ def test_a_file_that_windows_saved_has_the_same_events(archive, tmp_path, encodi
         assert list(read_archive(source).events) == list(read_archive(io.BytesIO(archive)).events)
 
 
+@pytest.mark.slow(one_in=2)
 def test_the_published_verifier_checks_a_real_export(archive: bytes, log: EventLog, tmp_path: Path) -> None:
     """The program in the description of the format, which knows nothing of ours."""
     page = (ROOT / "docs/reference/log-format.md").read_text()

@@ -57,7 +57,7 @@ def test_new_subscriber_learns_position_of_earlier_appends(store: Store) -> None
             assert second.wait(2, 0)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 def test_subscriber_is_notified_of_append_by_another_process(heard: Subscriber, log: EventLog) -> None:
     code = (
         "import sys; from ganger.store.engine import open_store; from ganger.store.log import EventLog;"
@@ -122,6 +122,7 @@ def test_closing_the_store_stops_notifications_and_the_feed_thread(store: Store)
     assert threading.active_count() == before
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("lost", "deaf"),
     [
@@ -165,6 +166,7 @@ def test_feed_reconnects_after_lost_connection_and_misses_no_append(
     writing.close()
 
 
+@pytest.mark.slow(one_in=2)
 def test_idle_change_feed_uses_little_cpu(heard: Subscriber) -> None:
     """No busy loop: most of the time is spent asleep."""
     before = time.process_time()

@@ -139,7 +139,7 @@ def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store,
     assert EventLog(postgres_store, "default").head().position == 1
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.usefixtures("quick_checks")
 @pytest.mark.parametrize(
     ("name", "place"),
@@ -300,7 +300,7 @@ def test_append_to_a_locked_stream_raises_store_locked_until_unlocked(
     assert log.append([draft()], at=1).last == 1
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize(
     ("state", "kind", "advice"),
     [

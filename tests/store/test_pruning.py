@@ -140,6 +140,7 @@ def test_sweep_thins_out_old_snapshots(log: EventLog, monkeypatch: pytest.Monkey
     assert saved.positions() == [16, 15, 14, 10, 5, 3]
 
 
+@pytest.mark.slow(one_in=2)
 def test_reader_overtaken_by_prune_raises_expired_with_new_start(log: EventLog) -> None:
     log.append(drafts(PAGE + 3), at=1)
     reader = log.read()
@@ -165,7 +166,7 @@ def test_slower_of_two_concurrent_prunes_fails_and_changes_nothing(log: EventLog
     assert log.position_before_start() == 2
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("change", [{"line": b"{}"}, {"hash": bytes(32)}, {"at_us": 7}, None])
 def test_damaged_event_retained_by_prune_fails_verify_and_backup(
     store: Store, change: dict[str, object] | None
@@ -201,6 +202,7 @@ def test_backup_stays_complete_when_log_is_pruned_meanwhile(store: Store, tmp_pa
         assert verify_log(EventLog(new, "default"), deep=True) == head
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("swept", [True, False])
 def test_pruned_log_survives_schema_downgrade_and_upgrade(store: Store, swept: bool) -> None:
     log = EventLog(store, "default")

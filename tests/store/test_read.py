@@ -90,6 +90,7 @@ def test_read_positions_returns_existing_events_in_log_order(log: EventLog) -> N
     assert log.get(3) == list(log.read())[2]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("options", "expected"),
     [

@@ -65,6 +65,7 @@ def test_empty_stream_has_no_snapshot_and_rejects_save(new_log: NewLog) -> None:
         kept.save(0, GENESIS, b"")
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("values", "reason"),
     [
@@ -142,6 +143,7 @@ def test_snapshots_of_another_format_are_dropped_with_one_note(kept: Snapshots, 
     assert kept.positions() == [3]
 
 
+@pytest.mark.slow(one_in=2)
 def test_save_retains_newest_snapshots_and_one_per_spacing_interval(log: EventLog) -> None:
     log.append(drafts(45), at=1)
     kept = Snapshots(log.store, log.stream, format=1, newest=2, spacing=10)

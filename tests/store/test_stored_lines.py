@@ -40,6 +40,7 @@ def test_compression_dictionary_never_changes() -> None:
     assert digest == "079b22d911b07184e5d2e01296ffeece82370448629f96e9b22c6f20e7b60d0d"
 
 
+@pytest.mark.slow(one_in=2)
 @given(st.lists(any_draft() | any_draft().map(as_observed), min_size=1, max_size=6))
 def test_mix_of_compressed_and_plain_lines_is_read_as_written(
     new_log: Callable[[], EventLog], batch: list[Draft]

@@ -98,7 +98,7 @@ TAMPERS = [
 ]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
 def test_verify_detects_tampering_at_its_position(log: EventLog, tamper: Tamper, position: int) -> None:
     append_nine_events(log)

@@ -25,6 +25,7 @@ def log_of(cluster: MemoryCluster) -> Lines:
     return Lines(lines_of(cluster))
 
 
+@pytest.mark.slow
 def test_random_logs_give_the_same_result_in_every_process(processes: Processes) -> None:
     @settings(max_examples=rounds(5, full=100))
     @given(memory_clusters(min_size=15))

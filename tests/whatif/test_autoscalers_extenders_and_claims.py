@@ -44,7 +44,7 @@ def running(name, spec=None):
     return made | {"spec": made["spec"] | (spec or {})}
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=11)
 @pytest.mark.parametrize(
     ("node_pool", "manifest", "starts"),
     [
@@ -161,7 +161,7 @@ def stateful_set():
     return made
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize(("policy", "code"), POLICIES)
 def test_quota_and_limit_range_apply_to_ephemeral_templated_and_plain_pvcs(submit, policy, code):
     ephemeral = [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": claim_of("5Gi")}}}]

@@ -29,6 +29,7 @@ IN_RACK = {
 }
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("gpus", "expected"), [(4, (True, None)), (8, (False, "scheduling.topology"))])
 @pytest.mark.parametrize("where", ["submitted", "in the cluster", "spec.scheduling"])
 def test_submitted_gang_with_rack_constraint_starts_only_if_one_rack_fits(submit, where, gpus, expected):
@@ -133,6 +134,7 @@ def test_single_pod_is_checked_against_resource_quota_and_volcano_queue(submit):
     ]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("objects", "manifest", "doubt"),
     [
@@ -267,7 +269,7 @@ def job_with_labels(place, labels):
     }[place]
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize("place", ["Deployment", "Job", "RayCluster", "CronJob", "JobSet", "AppWrapper"])
 @pytest.mark.parametrize(
     ("labels", "local_queue", "quota", "expected"),

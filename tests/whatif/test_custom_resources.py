@@ -51,6 +51,7 @@ def pytorch_job(**fields):
     return job_of("PyTorchJob", pytorchReplicaSpecs={"Worker": {"template": with_container(**fields)}})
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("kind", ["RayCluster", "RayJob", "RayService"])
 @pytest.mark.parametrize(
     ("fields", "named"),
@@ -106,6 +107,7 @@ def test_training_runtime_without_an_image_is_accepted():
     validate_submitted_manifest(runtime(jobs=[node]))
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("is_submitted", [False, True])
 @pytest.mark.parametrize("depth", ["JobSet", "Job", "Pod"])
 def test_queue_label_in_training_runtime_makes_start_unknown(submit, depth, is_submitted):
@@ -147,6 +149,7 @@ def test_accepted_manifest_may_have_unknown_fields_but_no_invalid_values():
         validate_submitted_manifest(pytorch_job(colour="red", imagePullPolicy="Seldom"), is_accepted=True)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("job", "names"),
     [
@@ -175,6 +178,7 @@ def with_minimum(kind, least):
     return job_of(kind, tasks=[role | {"name": "w"}], minAvailable=least)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("kind", ["Job-volcano", "PyTorchJob", "AppWrapper"])
 def test_min_available_above_the_pod_count_makes_start_unknown(submit, kind):
     cluster = cluster_of(*volcano_queues(8))

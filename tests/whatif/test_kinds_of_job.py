@@ -103,7 +103,7 @@ POLICIES = [{"templates": [{"metadata": {"name": "data"}, "spec": CLAIM}]}]
 STORAGE = {"backend": "rocksdb", "storage": {"size": "1Gi"}}
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("kind", "path", "value", "named"),
     [

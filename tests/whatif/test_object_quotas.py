@@ -34,6 +34,7 @@ def submit_jobs(folder, objects, manifests, deleted=()):
         ).submitted
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("used", "manifests", "starts"),
     [

@@ -183,6 +183,7 @@ def test_recreated_pod_waits_until_its_namesake_ends_in_the_fork(sqlite_store: S
     assert [night.fork(_drop_node, second)["etl"] for second in (124, 125)] == ["Running", "Failed"]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "job",
     [

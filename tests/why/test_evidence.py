@@ -62,6 +62,7 @@ def affinity(**wanted):
     return {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("field", ["nodeSelector", "affinity"])
 @pytest.mark.parametrize(
     ("wanted", "cause", "remedy"),

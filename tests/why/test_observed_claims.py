@@ -44,7 +44,7 @@ def created(manifest: Manifest, second: int = 0, namespace: str = "default") -> 
     return made
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "subject", "cause", "needed"),
     [

@@ -109,7 +109,7 @@ def test_first_remedy_in_a_full_cluster_is_untested_and_the_job_then_waits():
     assert not answered.would_help[0].proved
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(one_in=6, ci_one_in=3)
 @pytest.mark.parametrize(("busy", "best"), [("x", "y"), ("y", "x"), ("xy", "x")])
 @pytest.mark.parametrize("small_racks", [0, 70])
 @pytest.mark.parametrize("kind", ["labelNodes", "uncordon"])
@@ -151,7 +151,7 @@ def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only
     assert b"the podAntiAffinity of Pod server-0 bars it" in json.encode(answered.findings[0])
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("forks", [0, 300])
 @pytest.mark.parametrize(("priority", "outlook"), [(0, "stuck"), (-1, "waiting")])
 @pytest.mark.parametrize("obstacle", ["anti-affinity", "requests"])

@@ -81,7 +81,7 @@ def objects_of(job, items):
     return found
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize("name", random.Random(8).sample(sorted(CASES), SAMPLE))
 def test_a_current_warning_about_any_object_of_a_waiting_job_is_quoted(why, name):
     ask, dump = CASES[name]

@@ -194,6 +194,7 @@ def test_request_is_revalidated_after_concurrent_write(cluster: Cluster, other: 
     assert [line.subjects for line in lines(cluster)] == [("Pod/default/a",)]
 
 
+@pytest.mark.slow(one_in=2)
 def test_retry_of_overtaken_request_locks_out_other_writers(cluster: Cluster, other: Cluster) -> None:
     """Somebody else writes whenever the request is admitted, and has to wait for it the second time."""
     writes: list[Future[Any]] = []
@@ -463,6 +464,7 @@ def test_missing_stream_opens_as_empty_cluster(cluster: Cluster) -> None:
     assert cluster.log.head().position == 0
 
 
+@pytest.mark.slow(one_in=2)
 def test_reading_past_state_saves_snapshot_near_that_position(
     shared_store: Store, stream: str, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -25,6 +25,7 @@ def opened(store: Store) -> Cluster:
     return Cluster.open(store, "default", clock=SystemClock())
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("refilled", [0, 1, 2], ids=["shorter", "as long", "longer"])
 def test_restore_from_backup_rejects_stale_appends_and_reloads_state(
     store: Store, location: str, refilled: int, caplog

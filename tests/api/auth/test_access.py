@@ -78,6 +78,7 @@ def test_route_without_access_rule_returns_403_even_to_an_admin(api: Api, tmp_pa
     assert TestClient(app, "http://localhost").get("/new", headers=bearer("admin")).status_code == 403
 
 
+@pytest.mark.slow
 def test_tenant_gets_403_on_routes_of_other_namespaces_and_clusters(api: Api, tmp_path: Path) -> None:
     require_tokens(api, tmp_path, bob={"namespaces": ["b"], "write": True})
     for method, path in _guarded_routes(api):
@@ -102,7 +103,7 @@ def test_write_with_another_namespace_in_its_body_returns_400(api: Api, tmp_path
     assert api.served.cluster.position == before
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("by", ["token", "server", "server without tokens"])
 def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_path: Path, by: str) -> None:
     api.post(PODS, pod("a"))

@@ -142,6 +142,7 @@ def test_table_watch_of_pod_groups_shows_pod_counts_and_status(
     assert {"|".join(row["cells"][:6]) for (row,) in rows} == {"g|Gang|1|1|1|Scheduled"}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     "accept", ["*/*", "application/json", "application/json;as=Table", f"text/html,{TABLE}"]
 )

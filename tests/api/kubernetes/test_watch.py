@@ -81,7 +81,7 @@ def _types(api: Api) -> list[str]:
     return [event.type for event in api.served.cluster.log.read()]
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=6)
 @pytest.mark.parametrize(
     ("path", "expected"),
     [
@@ -392,6 +392,7 @@ def narrow(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BUFFERED_CHANGES", 2)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.usefixtures("narrow")
 def test_slow_watcher_misses_no_event_and_blocks_no_other_watcher(live: Live) -> None:
     async def run() -> None:

@@ -177,6 +177,7 @@ def test_simulated_cluster_exports_no_unstarted_job_metrics(api):
     assert "ganger_unstarted" not in api.client.get("/metrics").text
 
 
+@pytest.mark.slow
 def test_why_page_lists_unstarted_jobs_by_cause_with_links(recorded):
     every = Page(recorded.client.get("/ui/why?namespace=").text).text
     assert "3 jobs have not started" in every

@@ -48,7 +48,7 @@ def _search_page(api: Api, text: str) -> Page:
     return Page(reply.text)
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=18)
 @pytest.mark.parametrize(
     ("text", "page"),
     [

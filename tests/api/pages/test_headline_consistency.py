@@ -19,7 +19,7 @@ from support.paths import REPO
 from support.running.api_world import Api
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("saved", "namespace", "kind", "name"),
     [("native", "default", "podgroup", "llm"), ("kueue", "default", "job", "train")],

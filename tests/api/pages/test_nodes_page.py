@@ -55,6 +55,7 @@ def test_gpu_bars_share_one_scale_and_count_physical_cards(mixed: Api) -> None:
     assert "6.5 of 26 GPUs in use 5.5 free 0 nodes have all GPUs free 14 idle on nodes" in Page(text).text
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("query", "names"),
     [

@@ -421,6 +421,7 @@ def test_long_pod_list_continues_on_a_next_page(api: Api) -> None:
     ]
 
 
+@pytest.mark.slow
 def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
     for number in range(ROWS_PER_PAGE):

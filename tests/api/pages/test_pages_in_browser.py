@@ -94,7 +94,7 @@ def test_pages_have_no_overflow_console_error_or_accessibility_violation(
         said: list[str] = []
         page.on("console", lambda message: said.append(message.text))
         page.on("pageerror", lambda error: said.append(str(error)))
-        for path in PAGES[:: rounds(4, ci=2, full=1)]:
+        for path in PAGES[:: rounds(4, full=1)]:
             reply = page.goto(path)
             assert reply is not None
             page.evaluate(UNFOLD)

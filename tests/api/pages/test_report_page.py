@@ -122,6 +122,7 @@ def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
     )
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("query", "code", "text"),
     [
@@ -141,6 +142,7 @@ def test_empty_time_window_or_invalid_parameter_gets_an_explanation(
     assert text in Page(reply.text).text
 
 
+@pytest.mark.slow
 def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> None:
     record = Advising(api.served.cluster.log.store, node("n1", gpu=8))
     job = batch_job(suspend=True, labels={"kueue.x-k8s.io/queue-name": "q"})

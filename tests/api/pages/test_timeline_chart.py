@@ -48,7 +48,7 @@ def _text(api: Api, path: str) -> str:
     return reply.text
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["/ui", GANG])
 def test_chart_column_links_to_its_time_and_is_highlighted_there(waited: Api, path: str) -> None:
     columns, _ = _links(waited, path)
@@ -63,6 +63,7 @@ def test_chart_column_links_to_its_time_and_is_highlighted_there(waited: Api, pa
         assert shown.text == column.text
 
 
+@pytest.mark.slow
 def test_gang_attempts_are_chained_by_previous_and_next_links(waited: Api) -> None:
     _, attempts = _links(waited, GANG)
 
@@ -129,6 +130,7 @@ def test_links_zoom_and_move_the_window_within_the_log(waited: Api) -> None:
     assert seen == [(30, 60), (15, 45), (0, 30), (15, 45), (0, 60), (30, 60), (0, 60)]
 
 
+@pytest.mark.slow
 def test_the_window_and_the_resource_stay_when_the_moment_changes(waited: Api) -> None:
     path = _control(waited, f"{GANG}?from=-20s&to=-0s&level=2", "of-memory")
     columns, attempts = _links(waited, path)

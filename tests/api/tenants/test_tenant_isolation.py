@@ -340,6 +340,7 @@ def test_tenant_log_stream_has_every_position_but_no_foreign_name(
     assert re.findall(r'"position":(\d+)', text) == [str(each + 1) for each in range(head)]
 
 
+@pytest.mark.slow
 def test_redaction_hides_foreign_names_but_not_amounts_or_own_names(api: Api) -> None:
     url = f"{OURS}/pods/twin-0/why?at={simulate(api)[-1]}"
     whole, shown = api.get(url, **ADMIN), api.get(url, **READER)

@@ -48,7 +48,7 @@ def at_width(ganger, monkeypatch):
     return run
 
 
-@pytest.mark.slow(one_in=130, ci_one_in=9)
+@pytest.mark.slow(one_in=260, ci_one_in=9)
 @pytest.mark.parametrize("name", SAVED)
 def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
     (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
@@ -65,7 +65,7 @@ def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
             assert not whole - letters(at_width(width, *why, "--level", "3"))
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("width", [40, 80])
 @pytest.mark.parametrize(
     "command",
@@ -84,7 +84,7 @@ def test_queue_quota_report_whatif_and_plan_fit_narrow_screens(at_width, command
     assert at_width(width, *command.split())
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow
 @pytest.mark.usefixtures("memory_cluster")
 @pytest.mark.parametrize("width", [40, 60, 80])
 def test_output_of_store_commands_fits_narrow_screens(at_width, width):

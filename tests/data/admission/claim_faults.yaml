@@ -1,4 +1,4 @@
-# Changes to the objects of tests/claim_kinds.yaml, and the errors for them.
+# Changes to the objects of claim_kinds.yaml, and the errors for them.
 
 - kind: PersistentVolume
   create: {spec: {}}

@@ -54,6 +54,7 @@ def _look_up(record: Advising, text: str, *, only: bool = False, position: int |
     return [each.key for each in find_by_partial_name(cluster, state, name, "default", only=only)]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("texts", "keys"),
     [
@@ -88,7 +89,7 @@ def test_lookup_prefers_existing_job_to_deleted_one_of_same_name(record: Advisin
     assert _look_up(record, "etl") == _look_up(record, "job/etl") == ["default/etl-new"]
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("text", ["etl", "etl-a", "gang", "llama", "sync"])
 def test_lookup_prefers_exact_deleted_name_to_partial_existing_name(record: Advising, text: str) -> None:
     deleted = _look_up(record, text)

@@ -297,6 +297,7 @@ def reject_three_jobs(cluster, teams):
     assert len(cluster.told(ev.NodeRefused)) == 3
 
 
+@pytest.mark.slow
 def test_node_with_device_errors_is_avoided_with_exponential_backoff(cluster_of):
     cluster = cluster_of(2)
     reject_three_jobs(cluster, ["red", "green", "red"])
@@ -371,6 +372,7 @@ def test_paused_preemptor_does_not_evict_the_victim_of_another_preemptor(cluster
     assert cluster.safety.evictions == len(cluster.told(ev.PodEvicted)) == evictions + 1
 
 
+@pytest.mark.slow
 def test_ungrouped_pods_of_one_job_share_their_preemption_pauses(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)

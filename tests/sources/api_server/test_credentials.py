@@ -73,6 +73,7 @@ def _sent_authorizations(
     return [request.headers.get("authorization") for request in server.requests]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("user", "expected"),
     [
@@ -164,6 +165,7 @@ def test_exec_plugin_receives_ca_file_as_certificate_authority_data(
     }
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("has", ["token", "tokenFile", "username", "certificate"])
 def test_exec_plugin_does_not_run_if_user_has_static_credentials(
     server: ScriptedApiServer, tmp_path: Path, has: str
@@ -218,6 +220,7 @@ def test_user_and_password_in_https_url_are_sent_as_basic_auth(
     assert set(_sent_authorizations(tmp_path, server, {})) == {"Basic YTpi"}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])
 def test_kubeconfig_ca_and_token_files_work_with_crlf_bom_and_utf16(
     server: ScriptedApiServer, tmp_path: Path, encoding: str

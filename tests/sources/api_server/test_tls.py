@@ -68,6 +68,7 @@ def test_tls_context_with_system_cas_is_cached(secured: ScriptedApiServer, tmp_p
     assert tls_context(cluster, None) is tls_context(cluster, None)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("says", ["certificate_authority", "certificate_authority_data", "insecure"])
 def test_ca_file_ca_data_or_insecure_skip_verify_each_allow_connecting(
     secured: ScriptedApiServer, authority: trustme.CA, tmp_path: Path, says: str

@@ -43,7 +43,7 @@ def test_proxy_url_with_unsupported_scheme_is_rejected() -> None:
         proxy_for(urlsplit("https://a"), "ftp://b", {})
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("scheme", ["http", "https", "socks5", "socks5h"])
 @pytest.mark.parametrize("which", ["server", "tls_server"])
 def test_a_cluster_is_read_through_a_proxy(

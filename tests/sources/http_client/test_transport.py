@@ -71,6 +71,7 @@ def test_redirect_to_another_port_forwards_the_token_only_over_tls(
     assert ("authorization" in other.requests[0].headers) == secured
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("method", "location", "status", "told"),
     [
@@ -125,7 +126,7 @@ def test_delete_is_not_retried_when_connection_closes_without_response(server: S
     assert len(server.requests) == 2
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("scheme", [None, "http", "https", "socks5"])
 @pytest.mark.parametrize("connection", [b"keep-alive", b"close"])
 def test_abort_from_another_thread_ends_stream_and_blocks_new_requests(

@@ -56,6 +56,7 @@ def on_full_node():
     return [node, batch_job(), pod("train-0", batch_job(), "Pending")]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("waiting", [behind_quota, on_full_node])
 @pytest.mark.parametrize(
     ("other", "words", "command"),
@@ -149,6 +150,7 @@ def test_ownerless_workload_gets_delete_advice_instead_of_wait():
     assert "kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("listed_in", "after", "is_deleted"),
     [("", 120, True), ("n02", 120, True), ("other", 120, False), ("", 5, False)],

@@ -89,6 +89,7 @@ HALF = ["Running", "Running", "Pending"]
 PARALLEL = {"podManagementPolicy": "Parallel"}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("resource", "fields", "is_deadlock"),
     [
@@ -238,6 +239,7 @@ SMALL, LARGE = (spec_of({"cpu": each}) for each in ("1", "9"))
 ELSEWHERE = SMALL | {"nodeSelector": {"pool": "gone"}}
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("template", "own", "revision", "is_outdated"),
     [

@@ -124,6 +124,7 @@ def test_rollout_blocked_by_resources_of_old_pods_gets_strategy_remedies():
     ]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("forks", [0, 40])
 @pytest.mark.parametrize("subject", ["Deployment/team/train", "Pod/team/new-0"])
 def test_rollout_that_may_still_remove_an_old_pod_is_not_stuck(subject, forks):

@@ -50,7 +50,7 @@ def test_a_volcano_job_that_exceeds_the_cluster_cannot_start():
     assert answer(objects, TRAIN).findings[0].summary.endswith("even if all other jobs end")
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("name", CAUSES)
 def test_saved_queue_cases_give_expected_cause_and_remedy(name):
     subject, cause, remedy = CAUSES[name]

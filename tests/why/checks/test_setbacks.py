@@ -141,6 +141,7 @@ def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     assert "secret" not in render_why(told, level=3).plain
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("size", "headline"),
     [
@@ -263,6 +264,7 @@ def test_stuck_terminating_pod_using_needed_node_is_main_cause(staged, fault, pr
     assert "blue" not in render_why(hidden, level=3).plain
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("size", "outlook"), [(1, "waiting"), (2, "stuck")])
 def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, size, outlook):
     cluster = staged(2).submit("blue/old", replaces_terminating=False).break_node("n0", Fault.DIES).run(300)
@@ -325,6 +327,7 @@ def test_a_task_that_lacks_pods_is_named(simulated):
     }
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])
 def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size, outlook):
     term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}

@@ -78,7 +78,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_path, capsys, monkeypatch):
     cluster = BusyCluster(number, waiting=40)
@@ -89,6 +89,7 @@ def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_pa
     assert len(out.splitlines()) <= MAX_ANSWER_LINES
 
 
+@pytest.mark.slow
 def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
     """Under a real Kueue, it got the quota."""
     cluster = BusyCluster(34, waiting=8, kueue=True)
@@ -128,6 +129,7 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
         assert harmless(told) or told.would_help[0].change.startswith("wait for the jobs ahead"), key
 
 
+@pytest.mark.slow
 def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
     assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"

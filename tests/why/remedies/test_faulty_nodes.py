@@ -42,7 +42,7 @@ def kinds(told):
 
 @pytest.mark.parametrize("make", [native, under_kueue])
 class TestRack:
-    @pytest.mark.slow(one_in=3)
+    @pytest.mark.slow(one_in=4)
     @pytest.mark.parametrize(
         ("spec", "words", "commands"),
         [
@@ -67,14 +67,17 @@ class TestRack:
         assert taints[0]["key"] in told.findings[0].text
         assert "untaint" not in kinds(told)
 
+    @pytest.mark.slow(one_in=2)
     def test_the_taint_is_named_while_the_rack_is_busy(self, make):
         told = ask_why(make, {"taints": [XID]}, pod("other", gpu=8, node=BAD))
         assert XID["key"] in told.findings[0].text
 
+    @pytest.mark.slow(one_in=2)
     def test_the_taint_is_no_cause_in_a_rack_that_is_too_small(self, make):
         assert XID["key"] not in ask_why(make, {"taints": [XID]}, rack="n32-rack1").findings[0].text
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("policy", ["gpu", "kube-scheduler"])
 def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
     every = nodes(120, per_rack=4)

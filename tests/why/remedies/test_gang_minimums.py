@@ -67,6 +67,7 @@ def offered(owner, marks, *groups, asked=None):
     return [each.change.partition(" from ")[0] for each in told.would_help if "lowerMinimum" in each.kind]
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize("system", SYSTEMS)
 @pytest.mark.parametrize("owner", [JOB, PYTORCH], ids=lambda each: each["kind"])
 def test_remedy_lowers_min_member_on_user_written_pod_group(system, owner):
@@ -106,6 +107,7 @@ def test_remedy_lowers_min_available_label_in_job_template(size, others, expecte
     assert not lower.commands, "the API server refuses to change the template of a Job that has Pods"
 
 
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(
     ("system", "owner", "asked", "expected"),
     [

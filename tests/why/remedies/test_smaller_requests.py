@@ -28,7 +28,7 @@ def lowered(spec, kind):
 MAIN, SMALL = container("main", 10), container("log", 1)
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("kind", ["Pod", "Job"])
 @pytest.mark.parametrize(
     ("containers", "rest", "words"),

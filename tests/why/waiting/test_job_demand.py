@@ -17,7 +17,7 @@ from support.questions.asking import answer
 from support.running.observed import added, observed
 
 
-@pytest.mark.slow(one_in=2)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("phases", [(), ("Unbound",) * 3, ("Running", "Unbound")], ids=len)
 @pytest.mark.parametrize("way", WAYS)
 def test_gpu_demand_counts_both_existing_and_missing_pods(way, phases, tmp_path):

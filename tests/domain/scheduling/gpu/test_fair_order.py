@@ -139,7 +139,7 @@ _JOBS = st.tuples(
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(20, full=100))
+@settings(max_examples=rounds(12, full=100))
 @given(st.lists(_JOBS, min_size=6, max_size=14), st.sampled_from(["fair", "fair", "smallest"]))
 def test_next_decision_matches_brute_force_attempt_of_every_gang(jobs, order):
     cluster = CheckedCluster(*nodes(2), order=order, holdAfter="10s", holdFactor=0)

@@ -360,7 +360,7 @@ def test_kai_subgroup_name_with_slash_or_space_is_sanitized() -> None:
     assert state.leaf_group_keys("CompositePodGroup", "default/g") == ["default/g.c_d"]
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=lambda path: path.stem)
 def test_group_membership_does_not_depend_on_observation_order(path: Path) -> None:
     changes, choose = read_changes(path), Random(path.stem)
