@@ -135,7 +135,9 @@ def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bo
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Leave out what is too much for the size, unless tests or their files were chosen by name."""
-    is_chosen = config.getoption("keyword") or any(".py" in word for word in config.args)
+    is_chosen = config.getoption("keyword") or any(
+        word.endswith(".py") or "::" in word for word in config.args
+    )
     if is_chosen or config.getoption("--rewrite-golden", default=False):
         return
     numbers: defaultdict[str, Iterator[int]] = defaultdict(count)
