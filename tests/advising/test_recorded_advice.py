@@ -58,7 +58,7 @@ def _recording_name(path: Path) -> str:
     return path.relative_to(RECORDINGS).with_suffix("").as_posix()
 
 
-@pytest.mark.slow(one_in=7, ci_one_in=3)
+@pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize("path", NATIVE, ids=_recording_name)
 def test_advice_messages_match_recorded_kube_scheduler_messages(sqlite_store: Store, path: Path) -> None:
     record, changes, written = Advising(sqlite_store), read_changes(path), 0
@@ -81,7 +81,7 @@ def test_only_7_of_47_recorded_refusals_are_listed_as_differing() -> None:
     assert sum(len(OTHER_TEXTS.get(_recording_name(path), ())) for path in NATIVE) == 7
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*")), ids=_recording_name)
 def test_advice_never_disagrees_with_recorded_third_party_schedulers(sqlite_store: Store, path: Path) -> None:
     record = Advising(sqlite_store)

@@ -65,7 +65,6 @@ pytestmark = [
         pytest.param(["log", "import"], [b"\n" * MIB] * 3000, id="lines without anything"),
     ],
 )
-@pytest.mark.slow(ci_one_in=2)
 def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     tmp_path: Path, command: list[str], pieces: Sequence[bytes]
 ) -> None:
@@ -76,7 +75,6 @@ def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
-@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(
     ("pack", "names", "text"),
     [
@@ -93,7 +91,6 @@ def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, 
     assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
-@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("command", "pieces", "text"),
     [

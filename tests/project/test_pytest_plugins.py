@@ -31,9 +31,9 @@ import pytest
 @pytest.mark.parametrize("number", range(6))
 def test_few(number): ...
 
-@pytest.mark.slow(one_in=9, ci_one_in=9)
-@pytest.mark.parametrize("number", range(3))
-def test_first(number): ...
+@pytest.mark.slow(one_in=3, ci_one_in=2)
+@pytest.mark.parametrize("number", range(4))
+def test_thinned(number): ...
 
 @pytest.mark.parametrize("number", range(2))
 def test_all(number): ...
@@ -109,9 +109,9 @@ def test_skipping_a_required_test_fails_the_run_only_in_ci(
 @pytest.mark.parametrize(
     ("size", "words", "expected"),
     [
-        ("few", (), "5 passed, 7 deselected"),
-        ("ci", (), "10 passed, 2 deselected"),
-        ("full", (), "12 passed in"),
+        ("few", (), "6 passed, 7 deselected"),
+        ("ci", (), "12 passed, 1 deselected"),
+        ("full", (), "13 passed in"),
         ("few", ("-k", "few or long"), "7 passed"),
     ],
 )

@@ -79,7 +79,7 @@ def proved_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
-@pytest.mark.slow(one_in=21, ci_one_in=3)
+@pytest.mark.slow(one_in=21)
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )

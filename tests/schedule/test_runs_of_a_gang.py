@@ -19,7 +19,7 @@ def with_spec(job, **spec):
     return {**job, "metadata": {**job["metadata"], "generation": 2}, "spec": {**job["spec"], **spec}}
 
 
-@pytest.mark.slow(one_in=12, ci_one_in=3)
+@pytest.mark.slow(one_in=12)
 @pytest.mark.parametrize("way", FOREIGN)
 @pytest.mark.parametrize("left_over", LEFT_OVER)
 @pytest.mark.parametrize("old_first", [True, False])

@@ -88,7 +88,7 @@ def test_new_leader_resumes_watches_without_relist_and_catches_up_first(
     assert (was_listed()["nodes"], was_listed()["pods"]) == (False, False)
 
 
-@pytest.mark.slow(one_in=2, ci_one_in=2)
+@pytest.mark.slow(one_in=2)
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 0), (signal.SIGINT, 130)], ids=["TERM", "INT"])
 def test_a_paused_replica_ends_whichever_thread_gets_the_signal(
     cluster: RealCluster, store: str, number: int, code: int

@@ -111,7 +111,7 @@ def whatif(tmp_path, capsys, monkeypatch):
     return run
 
 
-@pytest.mark.slow(one_in=13, ci_one_in=3)
+@pytest.mark.slow(one_in=13)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("case", REMEDIES)
 def test_predicted_admission_after_remedy_matches_recorded_kueue_outcome(whatif, case, file):

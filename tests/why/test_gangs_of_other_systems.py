@@ -303,7 +303,7 @@ SAME_SECOND = ("kai/gang-lacks-gpus", 64)
 """Here a node came in the second of the last refusal. A list does not tell which was first."""
 
 
-@pytest.mark.slow(one_in=12, ci_one_in=3)
+@pytest.mark.slow(one_in=12)
 @pytest.mark.parametrize("moment", MOMENTS, ids=lambda moment: f"{moment.recording}:{moment.lines}")
 @pytest.mark.parametrize("listed", [False, True], ids=["watched", "listed"])
 def test_why_gives_expected_verdict_and_finding_at_each_recorded_moment(

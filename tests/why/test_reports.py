@@ -30,7 +30,7 @@ SAID_TWICE = {
 }
 
 
-@pytest.mark.slow(one_in=9, ci_one_in=3)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("folder", sorted(REPORTS.glob("*/")), ids=lambda folder: folder.name)
 def test_why_names_expected_cause_for_each_public_problem_report(folder, tmp_path, capsys, monkeypatch):
     case, dump = json.loads((folder / "case.json").read_text()), tmp_path / "cluster.json"

@@ -253,7 +253,7 @@ IRRELEVANT: dict[str, Happening] = {
 }
 
 
-@pytest.mark.slow(one_in=5, ci_one_in=3)
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("happens", IRRELEVANT.values(), ids=IRRELEVANT)
 def test_unrelated_concurrent_write_does_not_invalidate_decision(
     happens: Happening, context: Callable[..., WorkerSetup], meanwhile: Callable[..., list[Decision]]

@@ -40,7 +40,7 @@ BUDGET = {
 NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}}
 
 
-@pytest.mark.slow(one_in=16, ci_one_in=3)
+@pytest.mark.slow(one_in=16)
 @pytest.mark.parametrize(
     ("collection", "manifest"),
     [

@@ -34,7 +34,7 @@ def _names(page: Page) -> list[str]:
     return [link.partition("?")[0].rpartition("/")[2] for link in page.links if "/namespaces/" in link]
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("dump", DUMPS, ids=lambda each: each.stem)
 def test_job_list_counts_match_the_why_route_and_the_metrics(api: Api, dump: Path) -> None:
     with open_file_source(dump, dump.name, ReadTally()) as source:

@@ -182,7 +182,6 @@ def _axe_violations(page: Page) -> list[str]:
     return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
 
 
-@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
 def test_verdict_and_first_remedy_are_visible_without_scrolling_or_scripts(
     chromium: Browser, url: str, width: int, height: int

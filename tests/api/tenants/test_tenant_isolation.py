@@ -164,7 +164,7 @@ def test_no_web_page_leaks_names_of_another_tenant(api: Api) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("system", rounds(["kueue"], full=["coscheduling", "kueue", "volcano"]))
+@pytest.mark.parametrize("system", ["coscheduling", "kueue", "volcano"])
 def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     api: Api, tmp_path: Path, system: str
 ) -> None:
@@ -421,7 +421,7 @@ def _record_foreign_name(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.slow(ci_one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
 def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, guess: str) -> None:
     _record_foreign_name(api)

@@ -154,7 +154,7 @@ def imported(store: Store, name: str, path: Path) -> Cluster:
     return cluster
 
 
-@pytest.mark.slow(one_in=4, ci_one_in=3)
+@pytest.mark.slow(one_in=4)
 @pytest.mark.parametrize("path", [path for path in (*LOGS, *CLOUDS) if path not in GKE], ids=_name)
 def test_history_and_why_agree_between_audit_log_and_watch(sqlite_store: Store, path: Path) -> None:
     """In the same order but for bindings of one gang, which are made at once. One change has no request of

@@ -127,9 +127,9 @@ def _needs_real_system(item: pytest.Item) -> bool:
 
 
 def _is_slow_case_run(number: int, *, one_in: int = 0, ci_one_in: int = 1) -> bool:
-    """The first case always runs, except in `make test` if the mark has no `one_in`."""
-    step = rounds(one_in, ci=ci_one_in, full=1)
-    return step > 0 and number % step == 0
+    """Each size runs the cases of the smaller size too. Without `one_in`, `make test` runs no case."""
+    is_quick = one_in > 0 and number % one_in == 0
+    return is_quick or rounds(False, ci=number % ci_one_in == 0, full=True)
 
 
 @pytest.hookimpl(trylast=True)

@@ -22,7 +22,7 @@ def objects_of(name, file="after"):
     return json.loads(gzip.decompress((NAMED / name / f"{file}.json.gz").read_bytes()))["items"]
 
 
-@pytest.mark.slow(one_in=9, ci_one_in=3)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("file", ["after", "after-v1beta1"])
 @pytest.mark.parametrize("folder", sorted(NAMED.glob("*/")), ids=lambda folder: folder.name)
 def test_why_names_cause_and_tested_remedy_for_each_recorded_kueue_case(folder, file, capsys, monkeypatch):

@@ -114,7 +114,7 @@ def test_avoided_node_finding_names_node_reason_and_remedies(staged, fault, seco
     assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
 
 
-@pytest.mark.slow(ci_one_in=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("priority", [0, 100])
 def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(staged, priority):
     cluster = staged(5)

@@ -76,7 +76,7 @@ def plane(tmp_path_factory):
         yield server, folder
 
 
-@pytest.mark.slow(one_in=9, ci_one_in=3)
+@pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("name", sorted(each.name for each in REPORTS.glob("*/")))
 def test_with_commands_lists_exactly_the_reports_with_remedy_commands(name, report):
     assert bool(report(name)[2]) == (name in WITH_COMMANDS)
