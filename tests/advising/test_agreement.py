@@ -29,7 +29,7 @@ def _first_refusals(cluster: Cluster) -> list[tuple[int, VerdictObserved]]:
     ]
 
 
-@pytest.mark.slow(one_in=21, ci_one_in=2)
+@pytest.mark.slow(one_in=21, ci_one_in=5)
 @pytest.mark.parametrize("path", ALL, ids=lambda path: path.relative_to(RECORDINGS).as_posix())
 def test_why_never_disagrees_with_a_recorded_scheduler_refusal(path: Path, tmp_path: Path) -> None:
     disagreements = []

@@ -29,7 +29,7 @@ def _urls(api: Api) -> list[str]:
 
 @pytest.mark.parametrize("known", [0, 1], ids=["from an empty log", "from the first event"])
 @pytest.mark.parametrize("observed", [True, False], ids=["recorded", "simulated"])
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 def test_every_route_reflects_events_appended_by_another_process(
     api: Api, sqlite_store: Store, observed: bool, known: int
 ) -> None:

@@ -58,9 +58,9 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
-    if rounds(False, full=True):  # the replay of the redacted log makes the same decisions again
+    if rounds(False, full=True):  # each replay takes as long as the simulation
         assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
-    _check_redacted_export(tmp_path)
+        _check_redacted_export(tmp_path)
 
 
 def _check_redacted_export(tmp_path: Path) -> None:

@@ -80,8 +80,12 @@ def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: P
 
 @pytest.mark.slow
 def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
-    """`venv` stands in for the one that the first line installs."""
+    """`venv` stands in for the one that the first line installs. CI runs the script with fewer examples."""
     _, test = STATEFUL.splitlines()
+    if rounds(True, full=False):
+        script = (REPO / "examples/any_order.py").read_text()
+        (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=2", script))
+        test = test.replace("examples/any_order.py", "few.py")
     (tmp_path / ".testing").symlink_to(venv)
 
     done = run(test, tmp_path, venv)

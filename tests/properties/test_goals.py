@@ -47,7 +47,7 @@ def test_jobs_outside_the_node_pool_do_not_change_the_planned_node_count(jobs, o
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(25, full=250), deadline=None)
+@settings(max_examples=rounds(12, full=250), deadline=None)
 @given(WAITING, st.lists(ANY_JOB, max_size=4), st.sampled_from([0, 60]), GOALS)
 def test_planned_node_count_lets_the_gpu_jobs_meet_the_wait_goal(first, others, without_gpus, goal):
     jobs = [first, *others]

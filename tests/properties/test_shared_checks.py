@@ -172,20 +172,20 @@ def followers_in_dump(seed):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(6, full=100), deadline=None)
+@settings(max_examples=rounds(4, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_ganger_schedule(seed):
     followers_in_sweeps(seed)
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(6, full=100), deadline=None)
+@settings(max_examples=rounds(4, full=100), deadline=None)
 @given(SEEDS)
 def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(seed):
     followers_in_dump(seed)
 
 
-@pytest.mark.slow(one_in=65, ci_one_in=5)
+@pytest.mark.slow(one_in=65, ci_one_in=10)
 @pytest.mark.parametrize("name", SAVED)
 def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
     with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:

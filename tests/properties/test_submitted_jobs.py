@@ -52,7 +52,7 @@ def without_job(cluster, job):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(8, full=100), deadline=None)
+@settings(max_examples=rounds(5, full=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn

@@ -494,9 +494,9 @@ def lost(text: str, **more: bool) -> list[dict[str, Any]]:
     ],
 )
 def test_claim_and_volume_expectations_pass_if_true_and_fail_if_false(
-    store: Store, tmp_path: Path, key: str, true: object, false: object
+    sqlite_store: Store, tmp_path: Path, key: str, true: object, false: object
 ) -> None:
-    (fault,) = faults(store, tmp_path, WITH_CLAIMS, {"expect": {key: true}}, {"expect": {key: false}})
+    (fault,) = faults(sqlite_store, tmp_path, WITH_CLAIMS, {"expect": {key: true}}, {"expect": {key: false}})
     assert fault.startswith("step 3 (expect): expected ")
 
 

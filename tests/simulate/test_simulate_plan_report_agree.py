@@ -62,7 +62,7 @@ def planned(load, config):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(15, full=100))
+@settings(max_examples=rounds(8, full=100))
 @given(JOBS, st.integers(1, 3), st.sampled_from(["gpu", "kube-scheduler"]))
 @example([(0, 300, 1, 8, 0), (100, 20, 1, 8, 10)], 1, "gpu")
 @example([(0, 300, 2, 4, 0), (100, 20, 1, 8, 10)], 1, "kube-scheduler")

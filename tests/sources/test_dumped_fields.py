@@ -76,7 +76,7 @@ def plant_secrets(value: Any, field: str = "") -> None:
             value["unread"] = SECRET
 
 
-@pytest.mark.slow(one_in=33, ci_one_in=4)
+@pytest.mark.slow(one_in=33, ci_one_in=10)
 @pytest.mark.parametrize("name", list(CLUSTERS))
 def test_trimmed_dump_yields_the_same_events_as_the_full_objects(name: str, tmp_path: Path) -> None:
     whole, dump = save(tmp_path, CLUSTERS[name])

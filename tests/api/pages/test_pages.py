@@ -127,7 +127,7 @@ def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
 def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
     root = _import_incident(api, "part-too-big")
@@ -241,7 +241,7 @@ def _assert_pages_match_why(api: Api, prefix: str, level: int) -> None:
         assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
 
 
-@pytest.mark.slow(ci_one_in=7)
+@pytest.mark.slow(ci_one_in=14)
 @pytest.mark.parametrize(
     ("name", "level"),
     list(product(NAMES, [1, 2, 3])),

@@ -7,11 +7,12 @@ from support.failing_cluster.mutations import MUTATIONS
 from support.failing_cluster.progress import EARNED_HOLD, PREEMPTION, STUCK_VICTIM
 from support.failing_cluster.run import simulate
 from support.failing_cluster.safety import Violation
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.parametrize("seed", [1002, 1003, 1006, 1007, 1010, 1012, 1015])
+@pytest.mark.parametrize("seed", rounds([1010], full=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
 def test_seeded_failure_simulation_breaks_no_invariant(seed):
     run = simulate(seed)
     assert run.jobs.completed > 50

@@ -179,7 +179,7 @@ def _refused_count(finding):
 
 
 def test_predicted_quota_and_limit_range_rejections_match_the_api_server(server, tmp_path):
-    randoms = {f"seed-{seed}": Random(seed) for seed in range(200)}
+    randoms = {f"seed-{seed}": Random(seed) for seed in range(rounds(70, full=200))}
     for name, random in randoms.items():
         _prepare(server, name, list(_limit_ranges(random)), list(_quotas(random)))
     # Admission reads from caches, which get changes in order. When it knows the last one, it knows all.

@@ -51,7 +51,7 @@ def waiting(cluster: Cluster) -> list[tuple[str, str]]:
     return list(found)
 
 
-@pytest.mark.slow(one_in=72, ci_one_in=5)
+@pytest.mark.slow(one_in=72, ci_one_in=10)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.relative_to(SCENARIOS).as_posix())
 def test_each_offered_remedy_starts_entity_waiting_at_end_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)

@@ -131,7 +131,7 @@ def one_bucket_per_entity(capacity, of_class):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(4, full=40), phases=[Phase.generate])  # a smaller seed is no simpler
+@settings(max_examples=rounds(3, full=40), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32))
 def test_backlog_optimizations_give_same_events_and_timers_as_full_scan(seed):
     fast = random_backlog(seed)

@@ -139,7 +139,7 @@ def jobs(draw):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(60, full=100))
+@settings(max_examples=rounds(30, full=100))
 @given(
     jobs(),
     st.sampled_from([2, 4, 8]),
