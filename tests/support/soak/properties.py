@@ -28,7 +28,8 @@ def pytest_itemcollected(item: pytest.Function) -> None:
 def _runs_property(function: Callable, seen: set[Callable]) -> bool:
     """Return whether `function` runs a property, itself or through another function of the tests."""
     function = inspect.unwrap(function)
-    if function in seen or not function.__code__.co_filename.startswith(str(TESTS)):
+    is_ours = inspect.isfunction(function) and function.__code__.co_filename.startswith(str(TESTS))
+    if not is_ours or function in seen:
         return False
     seen.add(function)
     used = filter(inspect.isfunction, map(function.__globals__.get, function.__code__.co_names))
