@@ -117,7 +117,6 @@ def test_truncated_or_corrupt_download_leaves_the_existing_file_intact(
     assert Path("log.zst").read_text() == "earlier"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("more", [[], ["--redact"]])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_export_interrupted_by_a_signal_leaves_no_partial_file(

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from support.suite.rounds import rounds
+from support.suite.rounds import SIZE
 
 pytestmark = pytest.mark.slow
 
@@ -58,7 +58,7 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
-    if rounds(False, full=True):  # each replay takes as long as the simulation
+    if SIZE == "full":  # each replay takes as long as the simulation
         assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
         _check_redacted_export(tmp_path)
 

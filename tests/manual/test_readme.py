@@ -16,9 +16,10 @@ from pathlib import Path
 import pytest
 
 from support.commands.forking import search_path
+from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 from support.suite.golden import GoldenBlock
-from support.suite.rounds import rounds
+from support.suite.rounds import SIZE, rounds
 
 README = REPO / "README.md"
 TEXT = README.read_text(encoding="utf-8")
@@ -82,7 +83,7 @@ def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: P
 def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
     """`venv` stands in for the one that the first line installs. CI runs the script with fewer examples."""
     _, test = STATEFUL.splitlines()
-    if rounds(True, full=False):
+    if SIZE != "full":
         script = (REPO / "examples/any_order.py").read_text()
         (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=2", script))
         test = test.replace("examples/any_order.py", "few.py")
@@ -95,7 +96,7 @@ def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path
 
 @pytest.mark.slow
 def test_readme_python_example_prints_what_its_comments_say(tmp_path: Path, venv: Path) -> None:
-    (example,) = re.findall(r"```python\n(.*?)```", TEXT, re.DOTALL)
+    (example,) = python_blocks(README)
     (tmp_path / "example.py").write_text(example)
 
     done = run("python example.py", tmp_path, venv)

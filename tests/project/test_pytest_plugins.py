@@ -87,7 +87,6 @@ def _pytest(
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ci", "skipped", "expected"),
     [

@@ -9,7 +9,7 @@ from support.api_servers import shared_planes
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 
-pytestmark = [pytest.mark.slow, needs_assets]
+pytestmark = needs_assets
 
 NAMESPACES = "/api/v1/namespaces"
 WIDGETS = "/apis/example.com/v1/widgets"
