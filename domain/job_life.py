@@ -5,13 +5,12 @@ but that begins no second wait. Each Job of a CronJob, and each start of a servi
 """
 
 import enum
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 import msgspec
 
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP
 
 
 class JobState(enum.IntEnum):
@@ -121,17 +120,4 @@ def job_state_of(needs: int, on_nodes: int, running: int, *, is_gated: bool = Fa
 
 def min_pods_of_tree(tree: Tree) -> int:
     """The fewest Pods with which a tree of PodGroups reaches its minimum."""
-    return count_missing_pods(tree, lambda _: 0)
-
-
-def count_missing_pods(tree: Tree, members: Callable[[str], int]) -> int:
-    """Count how many more Pods a tree of PodGroups needs to reach its minimum.
-
-    `members` returns a PodGroup's current Pod count. A composite counts the child groups that lack the fewest
-    Pods, and one Pod for each required child that does not exist yet.
-    """
-    needs = max(tree.group.min_count, 1)
-    if tree.group.kind == POD_GROUP:
-        return max(needs - members(tree.group.key), 0)
-    below = sorted(count_missing_pods(child, members) for child in tree.children)[:needs]
-    return sum(below) + needs - len(below)
+    return max(tree.count_missing_pods(lambda _: 0), 1)

@@ -43,10 +43,6 @@ class Branch(EventLog):
         self._positions: dict[int, list[int]] = {}
         """Positions of the events about an object, by its id."""
 
-    def branch_events(self) -> Sequence[StoredEvent]:
-        """Return only the events appended since the branch point."""
-        return self._own
-
     def is_fork(self) -> bool:
         return True
 

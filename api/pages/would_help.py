@@ -20,7 +20,7 @@ from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.describing.figures import format_subject
-from ganger.domain.findings.finding import WAIT_FOR_JOBS
+from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -51,7 +51,9 @@ async def render_remedies_part(
         sees = make_visibility_predicate(request)
         found = served.help.explain_with_remedies(question, partial(has_disconnected, request), sees=sees)
         linked = [
-            name for name, each in proved_remedies_by_name(found, sees).items() if each.kind != WAIT_FOR_JOBS
+            name
+            for name, each in proved_remedies_by_name(found, sees).items()
+            if each.kind != Fix.WAIT_FOR_JOBS
         ]
         path = f"{object_path(question.kind, question.key)}/whatif"
         return {**remedies_template_values(found.explanation, shown, linked), "path": path}
@@ -148,7 +150,7 @@ class RemedyComparisonView:
         never = "does not start"
         if not self._tried.complete:
             never += f" within {format_duration(self._length)}"
-        if self._tried.change.kind == WAIT_FOR_JOBS:
+        if self._tried.change.kind == Fix.WAIT_FOR_JOBS:
             return (
                 f"Waiting changes nothing: "
                 f"{name} {never if start is None else f'starts {_start_delay_text(start)}'}."

@@ -23,6 +23,15 @@ class Contention(NamedTuple):
     since: int
     resource: str
     nodes: frozenset[str]
+    priority: int
+
+    def is_overtaken_by(self, created: int, priority: int) -> bool:
+        return overtakes(created, priority, since=self.since, own_priority=self.priority)
+
+
+def overtakes(created: int, priority: int, *, since: int, own_priority: int) -> bool:
+    """Whether a job that has started overtook one that waits: it came later, and has no higher priority."""
+    return created > since and priority <= own_priority
 
 
 class Occupants(NamedTuple):
@@ -118,7 +127,11 @@ def find_contested_resource(
     if not largest:
         return None
     return Contention(
-        entity.name, entity_wait_start_time(state, entity), min(largest, key=scarcity_key), frozenset(usable)
+        entity.name,
+        entity_wait_start_time(state, entity),
+        min(largest, key=scarcity_key),
+        frozenset(usable),
+        entity.priority,
     )
 
 
@@ -143,12 +156,14 @@ def users_of_contested_resource(state: State, contention: Contention) -> list[Oc
 
 
 def younger_jobs_started_first(state: State, contention: Contention) -> list[Occupants]:
-    """Return the gangs and Pods that overtook a waiting job: created later, but already started.
+    """Return the gangs and Pods that overtook a waiting job: see `overtakes`.
 
     Only users of the contested resource count, including finished Pods that still exist. The most recently
     started comes first.
     """
-    found = _occupants_by_gang(state, contention, lambda pod: pod.created_us > contention.since)
+    found = _occupants_by_gang(
+        state, contention, lambda pod: contention.is_overtaken_by(pod.created_us, pod.spec.priority)
+    )
     return sorted(found, key=lambda each: (-each.started, each.subject))
 
 

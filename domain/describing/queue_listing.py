@@ -39,10 +39,12 @@ class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """When its backoff ends, in RFC 3339. None in other queue states."""
     waits_for: str
     """What must happen before its next attempt, in words."""
+    job: str | UnsetType = UNSET
+    """For a Workload of Kueue, the subject of its job, or else its own. Otherwise left out."""
     held_by: tuple[str, ...] | UnsetType = UNSET
     """In a wide listing, the gangs and single Pods that use what it lacks, the largest first."""
     overtaken_by: tuple[str, ...] | UnsetType = UNSET
-    """In a wide listing, the younger gangs and single Pods that started first, the latest first."""
+    """In a wide listing, the gangs and single Pods that overtook it, the latest first."""
 
 
 class QueueListing(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

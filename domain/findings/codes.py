@@ -64,6 +64,7 @@ class Code:
     SCHEDULING_FITS: Final = "scheduling.fits"
     SCHEDULING_GATES: Final = "scheduling.gates"
     SCHEDULING_HELD_FOR_ANOTHER: Final = "scheduling.heldForAnother"
+    SCHEDULING_HELD_BY_TERMINATING: Final = "scheduling.heldByTerminating"
     SCHEDULING_MEMBER_STUCK: Final = "scheduling.memberStuck"
     SCHEDULING_MEMBERS: Final = "scheduling.members"
     SCHEDULING_MINIMUM: Final = "scheduling.minimum"
@@ -72,6 +73,8 @@ class Code:
     SCHEDULING_NEEDED_MEMBER: Final = "scheduling.neededMember"
     SCHEDULING_NO_SCALE_UP: Final = "scheduling.noScaleUp"
     SCHEDULING_NO_SCHEDULER: Final = "scheduling.noScheduler"
+    SCHEDULING_NODE_AVOIDED: Final = "scheduling.nodeAvoided"
+    SCHEDULING_NODE_COMING: Final = "scheduling.nodeComing"
     SCHEDULING_NODES_CHOSEN: Final = "scheduling.nodesChosen"
     SCHEDULING_NOT_JUDGED: Final = "scheduling.notJudged"
     SCHEDULING_PLUGIN: Final = "scheduling.plugin"
@@ -82,6 +85,7 @@ class Code:
     SCHEDULING_RESOURCE_CLAIMS: Final = "scheduling.resourceClaims"
     SCHEDULING_RESOURCE_MISSPELT: Final = "scheduling.resourceMisspelt"
     SCHEDULING_RESOURCES: Final = "scheduling.resources"
+    SCHEDULING_ROLLOUT: Final = "scheduling.rollout"
     SCHEDULING_ROOM: Final = "scheduling.room"
     SCHEDULING_ROOM_BY_PREEMPTION: Final = "scheduling.roomByPreemption"
     SCHEDULING_ROOM_KEPT: Final = "scheduling.roomKept"
@@ -105,3 +109,22 @@ BEHIND_CODES: Final = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
 """The causes that a job would not have if no other job waited."""
 BEFORE_NODES_CODES: Final = (*QUOTA_CODES, *BEHIND_CODES, Code.QUEUE_TOPOLOGY)
 """The causes before the scheduling stage that more quota or more nodes can lift."""
+CONTENTION_CODES: Final = frozenset(
+    (
+        *BEFORE_NODES_CODES,
+        Code.QUEUE_NO_RECLAIM,
+        Code.SCHEDULING_AFFINITY,
+        Code.SCHEDULING_CORDONS,
+        Code.SCHEDULING_HELD_BY_TERMINATING,
+        Code.SCHEDULING_HELD_FOR_ANOTHER,
+        Code.SCHEDULING_NODE_AVOIDED,
+        Code.SCHEDULING_PORTS,
+        Code.SCHEDULING_RESOURCE_CLAIMS,
+        Code.SCHEDULING_RESOURCES,
+        Code.SCHEDULING_ROOM,
+        Code.SCHEDULING_ROOM_BY_PREEMPTION,
+        Code.SCHEDULING_TAINTS,
+        Code.SCHEDULING_TOPOLOGY,
+    )
+)
+"""The causes that the end of other jobs may lift. With a cordon or a taint, they may free other nodes."""

@@ -2,13 +2,14 @@
 
 import enum
 from collections.abc import Iterable
-from typing import Final
 
 import msgspec
 
-from ganger.domain.findings.codes import BEFORE_NODES_CODES, NOT_READ, Code
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, CONTENTION_CODES, NOT_READ, Code
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
+from ganger.domain.findings.remedy_kinds import RemedyKind
 
 
 class Stage(enum.StrEnum):
@@ -41,9 +42,9 @@ class Outlook(enum.StrEnum):
     """Whether a job that has not started needs somebody to act."""
 
     STUCK = "stuck"
-    """Waiting will not cure its main cause."""
+    """It does not start until somebody changes something."""
     WAITING = "waiting"
-    """Something is under way, or other Pods may have what it lacks."""
+    """Something is under way, or it would start once the jobs that can end have ended."""
     IDLE = "idle"
     """It does not try to start: it has ended, is stopped, or is not due."""
     UNKNOWN = "unknown"
@@ -91,16 +92,11 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
-WAIT_FOR_RETRY: Final = "waitForRetry"
-"""The only kind of remedy that is tested without edits: on a copy, a queue decides anew."""
-
-WAIT_FOR_JOBS: Final = "waitForJobs"
-
-
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A suggested change that may let a job start: an instruction, and the `edits` that carry it out.
 
-    A check proposes it, and it is tested on a copy of the cluster, for this job alone; that needs `edits`.
+    A check proposes it, and it is tested on a copy of the cluster, for this job alone; that needs `edits`,
+    except for `waitForRetry`: on a copy, a queue decides anew.
     The test sets `proved`, `remains` (what still blocks the job) and `evicts`. `then_waits` means that the
     remaining blockers clear when running jobs end. `rivals` are waiting jobs that could take the room first,
     and `caveat` warns of them.
@@ -118,7 +114,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
     """
 
-    kind: str
+    kind: RemedyKind
     phrase: Phrase
     edits: tuple[Edit, ...] = ()
     subjects: tuple[str, ...] = ()
@@ -180,9 +176,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
 
-    `is_used_by_others` is whether other jobs may use what this job lacks, so that their end may be enough. It
-    is None if a program decides whose rules ganger does not know. With `never`, it is proved that the end of
-    all other jobs is not enough.
+    With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
+    a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
 
     Two fields list codes of other findings, which an answer need not contain:
 
@@ -204,7 +199,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
-    is_used_by_others: bool | None = False
+    is_unmodelled: bool = False
     never: bool = False
     topic: Topic | None = None
 
@@ -227,7 +222,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
 
     def without_wait_remedy(self) -> "Finding":
-        kept = tuple(each for each in self.remedies if each.kind != WAIT_FOR_JOBS)
+        kept = tuple(each for each in self.remedies if each.kind != Fix.WAIT_FOR_JOBS)
         return msgspec.structs.replace(self, remedies=kept)
 
     @property
@@ -236,9 +231,15 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
 
     @property
-    def lacks_what_others_use(self) -> bool:
-        """Whether the job lacks something that other jobs have, so that their end may be enough."""
-        return self.needs_change and bool(self.is_used_by_others) and self.agrees is not False
+    def is_contention(self) -> bool:
+        """Whether the job lacks nodes or quota that other jobs may use. Only a test tells if they do."""
+        return self.needs_change and self.code in CONTENTION_CODES and not (self.never or self.is_unmodelled)
+
+    @property
+    def leaves_placement_open(self) -> bool:
+        """Whether ganger cannot tell if the job gets its nodes, or passes the queue of its scheduler."""
+        is_unknown = self.status is Effect.UNKNOWN and not self.is_about_unread
+        return is_unknown and (self.stage is Stage.SCHEDULING or self.code == Code.QUEUE_NOT_JUDGED)
 
     @property
     def is_about_capacity(self) -> bool:

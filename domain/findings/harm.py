@@ -6,7 +6,6 @@ large. The other remedies follow by their harm: those that leave the job as it i
 that lift a policy, and those that stop Pods. In each of these classes, tested remedies come first.
 """
 
-import enum
 from collections.abc import Sequence
 from math import fsum
 from typing import Final
@@ -14,42 +13,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import PutObject, RecreateObjects
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
-
-
-class Harm(enum.IntEnum):
-    """How disruptive a remedy is, from least to most."""
-
-    AS_MEANT = enum.auto()
-    """A misspelt value is corrected, so the job becomes what its user meant."""
-    NOTHING = enum.auto()
-    MORE_NODES = enum.auto()
-    OTHER_PLACE = enum.auto()
-    """The job gets another queue or priority."""
-    FEWER_PODS = enum.auto()
-    RECREATES = enum.auto()
-    OTHER_NODES = enum.auto()
-    """The cluster gets a kind of node, or a size of rack, that it does not have."""
-    OTHER_REQUESTS = enum.auto()
-    LIFTS_POLICY = enum.auto()
-    """A rule that protects a namespace or the cluster goes, for all later jobs too."""
-
-
-USE_GPU_POLICY: Final = "usePolicyGpu"
-"""The kind of the remedy to choose the policy `gpu`."""
-
-_KINDS: Final = {
-    Harm.AS_MEANT: "correctValue renameResource",
-    Harm.MORE_NODES: "addNode addNodes scaleUp",
-    Harm.OTHER_PLACE: "makePreemptible usePriorityClass useQueue",
-    Harm.FEWER_PODS: "fixMinimum lowerMinimum",
-    Harm.RECREATES: "changeOrder changeScheduler changeTemplate dropConstraint fixTemplate raisePriority "
-    "reorder resubmit tolerate useGangs",
-    Harm.LIFTS_POLICY: "changeLimitRange changePodSecurity deletePolicy preemptOthers",
-    Harm.OTHER_REQUESTS: "dropRequest lowerRequest",
-}
-_HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kinds.split()}
-"""The harm of each kind of remedy. Other kinds cost nothing by themselves."""
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.remedy_kinds import Fix, Harm
 
 _DELETING_KINDS: Final = frozenset(("delete", "deleteMembers"))
 SHRINKING_KINDS: Final = frozenset(("lowerMinimum", "lowerRequest"))
@@ -57,12 +22,8 @@ SHRINKING_KINDS: Final = frozenset(("lowerMinimum", "lowerRequest"))
 
 
 def harm_of(remedy: Remedy) -> Harm:
-    """Return how disruptive a remedy is, not counting the Pods that it stops.
-
-    A combined remedy, whose kinds are joined by `+`, counts as its worst part.
-    """
-    kinds = set(remedy.kind.split("+"))
-    harm = max((_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds), default=Harm.NOTHING)
+    """Return how disruptive a remedy is, not counting the Pods that it stops."""
+    harm = remedy.kind.harm
     if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
         return max(harm, Harm.RECREATES)
     is_new_kind = remedy.kind == "addNodes" and any(isinstance(each, PutObject) for each in remedy.edits[:1])
@@ -77,7 +38,7 @@ def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = froze
     now.
     """
     remedies = []
-    can_wait = any(each.kind == WAIT_FOR_JOBS for finding in findings for each in finding.remedies)
+    can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for finding in findings for each in finding.remedies)
     for finding in findings:
         needless = SHRINKING_KINDS - fitting if finding.is_about_capacity else frozenset()
         for each in finding.remedies:
@@ -105,7 +66,7 @@ def _is_any_remedy_kind(remedy: Remedy, kinds: frozenset[str]) -> bool:
 
 def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
     """Return True if `remedy` stops running Pods, but another waiting job can take the freed nodes."""
-    return bool(remedy.rivals) and _stops_running_work(remedy) and remedy.kind != WAIT_FOR_JOBS
+    return bool(remedy.rivals) and _stops_running_work(remedy) and remedy.kind != Fix.WAIT_FOR_JOBS
 
 
 def _stops_running_work(remedy: Remedy) -> bool:
@@ -121,7 +82,7 @@ def _remedy_sort_key(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]
         remedy.stops_no_work,
         harm is Harm.AS_MEANT and not stops,
         remedy.stops_overtaking,
-        remedy.kind == WAIT_FOR_JOBS,
+        remedy.kind == Fix.WAIT_FOR_JOBS,
         remedy.is_exact_repair,
         _is_any_remedy_kind(remedy, fitting) and not stops,
         True,
@@ -133,7 +94,7 @@ def _remedy_sort_key(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]
         stops,
         stops and _is_any_remedy_kind(remedy, _DELETING_KINDS),
         harm is Harm.LIFTS_POLICY,
-        harm >= Harm.OTHER_PLACE or remedy.kind == USE_GPU_POLICY,
+        harm >= Harm.OTHER_PLACE or remedy.kind == Fix.USE_POLICY_GPU,
         not (remedy.proved or remedy.then_waits),
         round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),

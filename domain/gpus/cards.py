@@ -99,13 +99,6 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
         gpus = {name: each for name, each in gpus.items() if each}
         return gpus if len(gpus) > 1 and sum(gpus.values()) == self.total else {}
 
-    def gpus_in_requests(self, amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> Gpus:
-        """Return the GPUs that a Pod with these requests has on this node."""
-        return sum(
-            self.share_of_resource(name, named).to_gpus(amount)
-            for name, amount in filter_gpu_resources(amounts, named)
-        )
-
 
 ANY_NODE: Final = Cards()
 """The placeholder for the GPUs of a node of which nothing is known."""

@@ -30,7 +30,7 @@ from ganger.domain.quota.cycles import (
     waiting_workloads_by_root,
 )
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaUser
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
 from ganger.domain.quota.preemption import QuotaNeed, borrowing_queues, may_preempt_while_borrowing
 from ganger.domain.quota.stop_reasons import cluster_queue_of, due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
@@ -193,26 +193,11 @@ def find_protected_workloads(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protec
     )
 
 
-def predict_admission(
-    objects: QuotaObjects,
-    workload: KueueWorkload,
-    fits_topology: FitsTopology | None = None,
-    *,
-    tree: QuotaTree | None = None,
-) -> Admission:
-    """Predict Kueue's next decision on a Workload, as it competes with the other waiting Workloads.
-
-    `workload` replaces any stored one with the same key. `fits_topology` checks node placement for flavors
-    with a topology; without it, their outcome is "unknown". Pass `tree` to avoid summing the usage again; it
-    is not modified.
-    """
-    return AdmissionPredictor(tree or QuotaTree(objects), fits_topology).predict(workload)
-
-
 class AdmissionPredictor:
     """Predicts Kueue's decisions on many Workloads of one tree; unchanged ones share one simulation.
 
-    The quota of the Workload `released` is treated as free.
+    The quota of the Workload `released` is treated as free. `fits_topology` checks node placement for flavors
+    with a topology; without it, their outcome is "unknown". `tree` is not modified.
     """
 
     def __init__(

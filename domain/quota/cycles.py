@@ -277,14 +277,12 @@ class QuotaCycles:
 # Where Kueue's cycles lead: who is admitted, and who is evicted by whom.
 
 
-def run_until_settled(
-    objects: QuotaObjects, fits_topology: FitsTopology | None = None, *, tree: QuotaTree | None = None
-) -> Settlement:
+def run_until_settled(objects: QuotaObjects, fits_topology: FitsTopology | None = None) -> Settlement:
     """Simulate Kueue's cycles until nothing changes, and return the admissions and evictions.
 
-    No job ends and no time passes. The arguments are those of `predict_admission`.
+    No job ends and no time passes. `fits_topology` is that of `AdmissionPredictor`.
     """
-    draft = QuotaDraft(tree or QuotaTree(objects), fits_topology)
+    draft = QuotaDraft(QuotaTree(objects), fits_topology)
     evicted = {one.workload: one for one in _apply_due_evictions(draft)}
     admitted: dict[str, Admission] = {}
     unknown: dict[str, tuple[QueueStop, ...]] = {}

@@ -3,8 +3,7 @@
 Pod sets choose in their order, one flavor for each resource group, and no choice is revised.
 """
 
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
@@ -64,23 +63,6 @@ class FlavorSearch:
             if choice.grade is FitGrade.NO:
                 break
         return choice
-
-    def request_by_flavor(self, preferred: Collection[str]) -> Counter[FlavorResource]:
-        """Sum the Workload's requests, in `preferred` flavors or else in the first that suit its Pods."""
-        total: Counter[FlavorResource] = Counter()
-        flavors = self._draft.objects.flavors
-        for pod_set in self._workload.pod_sets:
-            requests = self._pod_set_requests(pod_set, pod_set.count)
-            for group in self._queue.groups:
-                asked = {name: requests[name] for name in group.resources if name in requests}
-                suited = (
-                    name
-                    for name in group.flavors
-                    if not self._find_flavor_mismatch(pod_set, flavors[name], asked)
-                )
-                if flavor := min(suited, key=lambda name: name not in preferred, default=None):
-                    total.update({FlavorResource(flavor, name): amount for name, amount in asked.items()})
-        return total
 
     def _pod_set_requests(self, pod_set: KueuePodSet, count: int) -> dict[str, int]:
         requests = {name: amount * count for name, amount in pod_set.requests.items()}

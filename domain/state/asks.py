@@ -6,7 +6,6 @@ from functools import lru_cache
 import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import Entity, RefusedRequest
 from ganger.domain.state.refused_entities import Demand
@@ -30,20 +29,13 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
     needed, key = 1, None
     if not entity.is_pod:
         tree = state.tree_of(entity)
-        needed = 1 if tree.group.followers else max(count_missing_pods(state, tree), 1)
+        needed = 1 if tree.group.followers else max(state.count_missing_pods(tree.group), 1)
         key = None if state.has_bound_pods(tree.group) else tree.group.topology_key
     counts = Counter(pod.spec.shape for pod in pods)
     unscored = tuple((_without_score_fields(shape), count) for shape, count in counts.items())
     return Demand(
         unscored, needed, entity.priority, pods[0].spec.scheduler, key, entity.admitted_us is not None
     )
-
-
-def count_missing_pods(state: State, tree: Tree) -> int:
-    """Return how many more Pods must be bound, at least, for the group tree to reach its minimum."""
-    if tree.group.kind == POD_GROUP:
-        return max(tree.group.min_count - len(state.members_of(tree.group.key).bound), 0)
-    return sum(sorted(count_missing_pods(state, child) for child in tree.children)[: tree.group.min_count])
 
 
 def _child_topology_keys(state: State, entity: Entity) -> tuple[str, ...]:

@@ -53,6 +53,17 @@ class Tree(msgspec.Struct, frozen=True):
             return members(self.group.key)
         return sum(child.has_minimum(members) for child in self.children)
 
+    def count_missing_pods(self, members: Callable[[str], int]) -> int:
+        """Count how many more Pods the tree needs, at least, to reach its minimum.
+
+        A composite counts the children that lack the fewest Pods, and one Pod for each child that it lacks.
+        """
+        needed = self.group.min_count
+        if self.group.kind == POD_GROUP:
+            return max(needed - members(self.group.key), 0)
+        below = sorted(child.count_missing_pods(members) for child in self.children)[:needed]
+        return sum(below) + needed - len(below)
+
     def leaves(self) -> "Iterator[Tree]":
         """Yield the PodGroups of the tree, in order."""
         if self.group.kind == POD_GROUP:

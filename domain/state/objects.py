@@ -129,6 +129,7 @@ class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_l
     wait: Wait | None = None
     service: str | None = None
     owner: str | None = None
+    operator_job: str | None = None
 
 
 _NO_RARE_FIELDS = RarePodFields()
@@ -243,6 +244,8 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """The subject of the Deployment, else of the ReplicaSet or StatefulSet, that controls it."""
     owner = _RareFieldProperty[str | None]("owner")
     """The uid of the Pod that owns it, as a driver owns its executors."""
+    operator_job = _RareFieldProperty[str | None]("operator_job")
+    """The custom resource that controls it, as `Kind.group/namespace/name`."""
 
     @property
     def wait(self) -> Wait | None:

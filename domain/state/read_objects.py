@@ -1,6 +1,6 @@
 """Objects that ganger only reads, such as Jobs, quotas and Events.
 
-No decision depends on them, but for `wanted_pods`, `deadlines` and `rack` under the policy `gpu`.
+No decision depends on them, but for `wanted_pods`, `pod_ends`, `deadlines` and `rack` under the policy `gpu`.
 """
 
 from typing import Any, Final, TypeAlias

@@ -81,6 +81,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
     ObservedStatus,
+    operator_job_in,
     owner_pod_uid,
     parse_time_or,
     read_disruption_budget,
@@ -167,7 +168,7 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
     if metadata.annotations is not None:
         pod.run_us, pod.rack = simulated_run_us(metadata), topology_request_in(metadata)
     if len(metadata.owner_references) > len(b"[]"):
-        pod.service, pod.owner = service_subject_in(metadata), owner_pod_uid(metadata)
+        _set_owners(pod, metadata)
     if status.resource_claim_statuses:
         pod.generated = status.generated_claims
     if status.nominated_node_name is not None:
@@ -193,6 +194,11 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
         hints.wake_preemptors_of_unit(state, pod, position)
     if pod.node is None or pod.group is not None:
         update_entity_of_pod(state, pod, position, at)
+
+
+def _set_owners(pod: Pod, metadata: Metadata) -> None:
+    pod.service, pod.owner = service_subject_in(metadata), owner_pod_uid(metadata)
+    pod.operator_job = operator_job_in(metadata.owner_references, pod.key)
 
 
 def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
@@ -289,7 +295,7 @@ def _replace_pod_fields(
     pod.generation = manifest.metadata.generation
     pod.has_finalizers = bool(manifest.metadata.finalizers)
     pod.run_us, pod.rack = simulated_run_us(manifest.metadata), topology_request_in(manifest.metadata)
-    pod.service, pod.owner = service_subject_in(manifest.metadata), owner_pod_uid(manifest.metadata)
+    _set_owners(pod, manifest.metadata)
     deletion = _parse_deletion(manifest.metadata, at)
     is_news = state.observed is not None or not _is_known_deletion(manifest.metadata, pod.deletion)
     if deletion is not None and is_news:

@@ -34,6 +34,7 @@ from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
 from ganger.domain.state.gpu.policy_state import GpuPolicyState, PodsByNode
 from ganger.domain.state.group_forest import Forest, ParentChain, Tree
+from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
@@ -564,6 +565,13 @@ class State:
         leaves = self.leaf_group_keys(root.kind, root.key)
         others = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).foreign]
         return sorted(others, key=lambda pod: pod.arrival)
+
+    def member_counts(self) -> MemberCounts:
+        return MemberCounts(self.pods, self.members, self.gpu)
+
+    def count_missing_pods(self, group: Group) -> int:
+        """Return how many more Pods must be placed, at least, for `group` to reach its minimum."""
+        return self.forest.tree(group).count_missing_pods(self.member_counts().placed)
 
     def is_below_minimum(self, root: Group) -> bool:
         """Whether a gang is partly placed: some of its Pods are on nodes, but fewer than its minimum."""

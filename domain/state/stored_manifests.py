@@ -296,6 +296,16 @@ def owner_pod_uid(metadata: Metadata) -> str | None:
     return None
 
 
+def operator_job_in(references: msgspec.Raw, key: str) -> str | None:
+    """Return the custom resource that controls the object `key`, as `Kind.group/namespace/name`, or None."""
+    for each in sorted(
+        _parse_owner_references(bytes(references), b"."), key=lambda each: not each.controller
+    )[:1]:
+        if "." in (group := each.api_version.rpartition("/")[0]):
+            return intern(f"{each.kind}.{group}/{key.partition('/')[0]}/{each.name}")
+    return None
+
+
 def service_subject_in(metadata: Metadata) -> str | None:
     """Return the Deployment, ReplicaSet or StatefulSet of a Pod as `Kind/namespace/name`, or None.
 

@@ -10,6 +10,7 @@ import msgspec
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
+from ganger.domain.state.wanted_pods import end_and_operator_of
 
 _JOBS: Final = "Job.batch"
 _WORKLOADS: Final = "Workload.kueue.x-k8s.io"
@@ -27,7 +28,10 @@ def job_time_limit(objects: ReadObjects, key: str) -> tuple[int | None, int] | N
 
 
 class TimeLimits:
-    """An index of the time limits of Jobs and Workloads. `revision` is a new object after each change."""
+    """An index of the time limits of Jobs and Workloads.
+
+    `revision` is a new object after each change of a limit, or of what else determines whether a Pod ends.
+    """
 
     def __init__(self, objects: ReadObjects) -> None:
         self.revision = object()
@@ -41,6 +45,9 @@ class TimeLimits:
         self, kind: str, key: str, before: ReadObject | None, after: ReadObject | None
     ) -> None:
         """Update the limits after an object of any kind has changed. None stands for a missing object."""
+        is_gang = kind.startswith(("Workload.", "PodGroup."))  # it has an owner, but owns no Pod
+        if not is_gang and end_and_operator_of(before) != end_and_operator_of(after):
+            self.revision = object()
         if kind == _JOBS:
             if (before and _parse_job_limit(before.body)) != (after and _parse_job_limit(after.body)):
                 self.revision = object()

@@ -1,4 +1,4 @@
-"""The number of Pods that a job or a service wants, from the summary that its reader wrote to the log."""
+"""How many Pods a job or a service wants, and whether it ends, by the summary of its reader in the log."""
 
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
@@ -8,7 +8,8 @@ import msgspec
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.state.objects import Pod, Vacancy
-from ganger.domain.state.read_objects import ReadObjects
+from ganger.domain.state.read_objects import ReadObject, ReadObjects
+from ganger.domain.state.stored_manifests import operator_job_in
 
 SUMMARY: Final = "ganger"
 """The field that ganger adds to the object of a job."""
@@ -21,18 +22,42 @@ class _Summary(msgspec.Struct, frozen=True, rename="camel"):
     wanted_pods: int | None = None
     name_label: str = ""
     failed_pods: int = 0
+    ends: bool | None = None
+
+
+class _Owners(msgspec.Struct, frozen=True, rename="camel"):
+    owner_references: msgspec.Raw = msgspec.Raw(b"[]")
 
 
 class _Job(msgspec.Struct, frozen=True):
+    metadata: _Owners = _Owners()
     summary: _Summary = msgspec.field(default=_Summary(), name=SUMMARY)
 
 
 @lru_cache(maxsize=1024)
-def _parse_summary(body: bytes) -> _Summary:
+def _parse_job(body: bytes) -> _Job:
     try:
-        return msgspec.json.decode(body, type=_Job).summary
+        return msgspec.json.decode(body, type=_Job)
     except msgspec.ValidationError:
-        return _Summary()  # an object of another kind can have any field
+        return _Job()  # an object of another kind can have any field
+
+
+def end_and_operator_of(job: ReadObject | None) -> tuple[bool | None, str | None]:
+    """Return whether the kind of `job` declares that it ends, and the custom resource that controls it."""
+    if job is None or not (b'"ends"' in job.body or b'"ownerReferences"' in job.body):
+        return None, None
+    parsed = _parse_job(job.body)
+    return parsed.summary.ends, operator_job_in(parsed.metadata.owner_references, job.key)
+
+
+def find_job(objects: ReadObjects, job: str) -> ReadObject | None:
+    """Return the object of `Kind/namespace/name`. The kind of a custom resource has its API group."""
+    kind, _, key = job.partition("/")
+    return objects.get(_qualified_kind(kind), {}).get(key)
+
+
+def _qualified_kind(kind: str) -> str:
+    return kind if "." in kind else "Job.batch" if kind == "Job" else f"{kind}.apps"
 
 
 def controller_of(pod: Pod) -> str | None:
@@ -46,7 +71,7 @@ def operator_job_of(objects: ReadObjects, pod: Pod) -> str | None:
     for kind in sorted(objects):
         for label, name in pod.labels:
             job = objects[kind].get(f"{pod.namespace}/{name}")
-            if job and label != JOB_NAME and _parse_summary(job.body).name_label in (label, ANY_LABEL):
+            if job and label != JOB_NAME and _parse_job(job.body).summary.name_label in (label, ANY_LABEL):
                 return f"{kind}/{job.key}"
     return None
 
@@ -59,16 +84,16 @@ def will_replace_lost_pod(objects: ReadObjects, lost: Vacancy) -> bool:
 def wanted_pod_count(objects: ReadObjects, controller: str | None) -> int | None:
     """Return how many Pods `controller` wants at once: 0 if it is gone, None if that is unknown."""
     kind, _, key = (controller or "").partition("/")
-    of_kind = objects.get(kind if "." in kind else "Job.batch" if kind == "Job" else f"{kind}.apps")
+    of_kind = objects.get(_qualified_kind(kind))
     if of_kind is None:
         return None
-    return _parse_summary(of_kind[key].body).wanted_pods if key in of_kind else 0
+    return _parse_job(of_kind[key].body).summary.wanted_pods if key in of_kind else 0
 
 
 def failed_pod_count(objects: ReadObjects, job: str) -> int:
     """Return the failed Pod count in a Job's status; 0 if the Job was not read."""
     found = objects.get("Job.batch", {}).get(job.partition("/")[2])
-    return 0 if found is None else _parse_summary(found.body).failed_pods
+    return 0 if found is None else _parse_job(found.body).summary.failed_pods
 
 
 def still_wanted_vacancies(

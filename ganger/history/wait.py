@@ -305,7 +305,7 @@ def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -
 def _deleted_overtaker_usage(
     log: EventLog, contention: Contention, subject: str, starts: Sequence[_Binding]
 ) -> Occupants | None:
-    """Sum a deleted job's use of the contested resource; None if zero, or if it did not come later."""
+    """Sum a deleted job's use of the contested resource; None if zero, or if it did not overtake."""
     first = starts[-1]
     created = newest_event_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
     if created is None:
@@ -313,12 +313,13 @@ def _deleted_overtaker_usage(
     manifest = manifest_in(EVENT_READER.decode_event(created.type, created.line))
     born = parse_rfc3339(manifest["metadata"]["creationTimestamp"])
     amount = effective_requests(manifest["spec"]).get(contention.resource, 0)
-    if born <= contention.since or not amount:
+    priority = manifest["spec"].get("priority") or 0
+    if not (amount and contention.is_overtaken_by(born, priority)):
         return None
     return Occupants(
         subject=subject,
         manifest=created.position,
-        priority=manifest["spec"].get("priority") or 0,
+        priority=priority,
         pods=len(starts),
         nodes=frozenset(start.node for start in starts),
         amount=amount * len(starts),

@@ -109,12 +109,6 @@ class GapTracker:
         """Return the error messages of the watch gaps that are logged and still open."""
         return {gap.problem for gap in self._gaps.values() if gap.is_in_log and gap.problem}
 
-    def open_gap_events(self) -> list[NotWatched]:
-        """Return NotWatched events for the watch gaps that are logged and still open."""
-        return _merge_equal_gaps(
-            (name, _not_watched_event(gap, None)) for name, gap in self._gaps.items() if gap.is_in_log
-        )
-
     def take_gap_events_to_log(self, now: int) -> list[NotWatched]:
         """Return the NotWatched events that the log must get now, and mark them as written."""
         facts = []

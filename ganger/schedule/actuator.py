@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log.events import Event, Payload, PodAssumed, PodEvicted
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
@@ -80,16 +79,9 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
     chains = [chain for chain in map(state.chain_to_root, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
-        if not state.forest.tree(group).has_minimum(partial(_count_members_with_node, state)):
+        if not state.forest.tree(group).has_minimum(state.member_counts().placed_with_followers):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
-
-
-def _count_members_with_node(state: State, leaf: str) -> int:
-    """Count a PodGroup's Pods that have a node, plus the workers expected to follow a placed leader Pod."""
-    bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
-    followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
-    return len(bound) + followers
 
 
 def latest_decision_event_for_pod(

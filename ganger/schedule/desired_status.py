@@ -165,7 +165,4 @@ def desired_group_status(state: State, group: Group) -> DesiredGroupStatus | Non
 
 
 def _is_quorum_bound(state: State, group: Group) -> bool:
-    if group.kind == "PodGroup":
-        return sum(key not in state.assumed for key in state.members_of(group.key).bound) >= group.min_count
-    children = state.forest.tree(group).children
-    return sum(_is_quorum_bound(state, child.group) for child in children) >= group.min_count
+    return state.forest.tree(group).has_minimum(state.member_counts().bound)

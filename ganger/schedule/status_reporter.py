@@ -8,9 +8,7 @@ binder.
 import logging
 import math
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cache
 from itertools import islice
 from typing import Final, TypeAlias
 
@@ -36,8 +34,6 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gpu.services import bound_and_pending_replicas
-from ganger.domain.state.gpu.vacancies import count_stuck_members
-from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -430,9 +426,7 @@ class GangsBelowMinimum:
         if not self._suspects or now < self._due_us:
             return []
         names, self._suspects = list(self._suspects | dict.fromkeys(self.sentences)), {}
-        succeeded = cache(
-            lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
-        )
+        counts = state.member_counts()
         awaiting_followers = {
             each.entity
             for each in active_reservations(state, now)
@@ -450,9 +444,9 @@ class GangsBelowMinimum:
                 continue
             if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
                 tree = state.forest.tree(root)
-                count = _count_members_toward_minimum(state, tree, Counter())
+                count = tree.count_toward_minimum(counts.working)
                 if count < root.min_count and name not in state.queue.entities:  # it may be finishing
-                    count = _count_members_toward_minimum(state, tree, succeeded())
+                    count = tree.count_toward_minimum(counts.working_or_succeeded)
                 if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
                     sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
@@ -462,10 +456,3 @@ class GangsBelowMinimum:
             if sentence:
                 self.sentences[name], self._uids[name] = sentence, uid
         return changed
-
-
-def _count_members_toward_minimum(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
-    stuck = count_stuck_members(state)
-    return tree.count_toward_minimum(
-        lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf]
-    )

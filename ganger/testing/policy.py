@@ -10,7 +10,6 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.contenders import earliest_hold_time
-from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
@@ -19,6 +18,7 @@ from ganger.domain.scheduling.victims import priority_as_victim
 from ganger.domain.state.deadlines import deadline_of, latest_deadline
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Vacancies
+from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace_lost_pod
@@ -162,7 +162,7 @@ def _check_reservation_is_useful(state: State, reservation: Reservation, now: in
         pod for pod in later.pods.values() if later.entity_name(pod) != reservation.entity or pod.deletion
     )
     on_nodes = (pod for pod in others if pod.node and not pod.terminal)
-    ending = [pod for pod in on_nodes if is_expected_to_end(pod) or deadline_of(state, pod, state.at)]
+    ending = [pod for pod in on_nodes if ends_by_itself(state, pod) or deadline_of(state, pod, state.at)]
     payloads: list[ev.Payload] = [
         ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in ending
     ]

@@ -164,8 +164,9 @@ class Drain:
 
     def _record_gangs_below_minimum(self, leaving: list[Pod]) -> None:
         state = self._fork.state
+        counts = state.member_counts()
         for key, number in Counter(pod.group for pod in leaving if pod.group).items():
-            group, running = state.groups.get(key), len(state.members_of(key).bound)
+            group, running = state.groups.get(key), counts.working_or_succeeded(key)
             if group is not None and group.policy == "gang" and running - number < group.min_count <= running:
                 self._below[key] = BelowMinimum(
                     group=group.subject, minimum=group.min_count, members=running, left=running - number

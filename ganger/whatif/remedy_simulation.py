@@ -10,7 +10,7 @@ import msgspec
 from ganger.domain.describing.figures import LogMoment, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import gpus_first_key
@@ -137,7 +137,7 @@ class RemedySimulator:
 
         def run_forks(stop: Callable[[], bool]) -> TriedHelp:
             trial = _RemedyForkComparison(cluster, subject, moment, head)
-            return trial.run(change, () if remedy.kind == WAIT_FOR_JOBS else remedy.edits, stop)
+            return trial.run(change, () if remedy.kind == Fix.WAIT_FOR_JOBS else remedy.edits, stop)
 
         found = self._kept.get(question.at and (subject, moment, name, head), run_forks, unwanted)
         return msgspec.structs.replace(found, change=change)  # the cached result may be for another reader

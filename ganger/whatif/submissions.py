@@ -33,7 +33,6 @@ from ganger.whatif.unchecked import (
 )
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.remedies.judging import is_placement_unknown
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
@@ -116,7 +115,7 @@ class Submission(NamedTuple):
         doubts = (
             audience.render(join_phrases(each.clauses, "; "))
             for each in findings
-            if is_placement_unknown(each)
+            if each.leaves_placement_open
         )
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")

@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.finding import Effect, Outlook, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.answer.explanation import HelpfulChange
@@ -45,6 +46,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """If the job would not start, the remedies, as for `why`."""
     would_help_cut_off: bool = False
     """Whether the search for remedies ended at its limit."""
+    outlook: Outlook | UnsetType = UNSET
+    """If the job would not start, whether waiting can be enough. Left out if no remedy was searched for."""
     listed_as: tuple[str, ...] = ()
     """The groups and Pods by which the other lists of the answer name the job."""
     warnings: tuple[str, ...] = ()

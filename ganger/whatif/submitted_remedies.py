@@ -10,6 +10,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
@@ -27,6 +28,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.prospect import prospect_of
 from ganger.why.question import findings_with_remedies
 
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
@@ -44,7 +46,7 @@ def with_remedies(
     case = case.with_foreign_pods_queued()
     limits = adjust_for_extender_or_scale_up(case, findings_of(case))[0]
     case = with_ample_extender_resources(case)
-    search = findings_with_remedies(case, SearchBudget(None, late))
+    search = findings_with_remedies(case, SearchBudget(None, late), all_pods=True)
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in search.remedies if each not in remedies]
     created = {ref for ref, change in applied.items() if change == "created"}
@@ -58,6 +60,7 @@ def with_remedies(
     return replace(
         job,
         findings=_with_reworded_main_finding(job, search.findings[0]) if search.findings else job.findings,
+        outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
         would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
     )
@@ -71,7 +74,7 @@ def _remedies_ignoring_bound_pods(
         return []
     gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
     found = findings_with_remedies(
-        case.in_trial_state(case.trial().apply_events(gone)), SearchBudget(None, late)
+        case.in_trial_state(case.trial().apply_events(gone)), SearchBudget(None, late), all_pods=True
     ).remedies
     return [
         one

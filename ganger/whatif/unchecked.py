@@ -7,7 +7,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.controllers.gangs import queue_names_of_job
@@ -143,7 +143,7 @@ def adjust_for_extender_or_scale_up(case: Case, findings: Sequence[Finding]) -> 
         status=Effect.BLOCKS,
         summary=summary,
         clauses=(clause,),
-        remedies=(Remedy(kind="scaleUp", phrase=(way_out,)),),
+        remedies=(Remedy(kind=Fix.SCALE_UP, phrase=(way_out,)),),
     )
     return [*findings, at_limit] if limit else findings, ""
 

@@ -1,8 +1,8 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import zip_longest
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import product, zip_longest
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
@@ -13,9 +13,11 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.envelope import USER
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
@@ -183,10 +185,9 @@ def whatif(
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
-    head = parent.log.head()
     if save is not None:
         _validate_new_stream_name(parent, save)
-    moment = _moment_of_fork(parent, head, at)
+    moment = _moment_of_fork(parent, head := parent.log.head(), at)
     without, changed = forks = create_forks(parent, moment, 2, head=head.position)
     trackers = [OutcomeTracker(fork) for fork in forks]
     start = without.clock.now()
@@ -205,6 +206,7 @@ def whatif(
     submissions = [*submit_changed_jobs(without, changed, outcomes, queued), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
+    _use_published_policy(forks, nodes.drain)
     until = None if span_us is None else start + span_us
 
     def is_past_deadline() -> bool:
@@ -269,6 +271,15 @@ def whatif(
         answer,
         submitted=tuple(_add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)),
     )
+
+
+def _use_published_policy(forks: Sequence[Fork], drained: Collection[str]) -> None:
+    """Let the forks schedule by the policy on a scheduler's Lease, if any Pod needs a node from it."""
+    pods = (pod for fork in forks for pod in fork.state.pods.values() if not pod.terminal)
+    names = sorted({pod.spec.scheduler for pod in pods if pod.node is None or pod.node in drained})
+    for fork, name in product(forks, names):
+        if events := published_policy_events(fork.state, name, *(each for each in names if each != name)):
+            fork.cluster.append(events, actor=USER)
 
 
 def _submission_result(

@@ -27,6 +27,7 @@ from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
+from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
 from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
@@ -142,9 +143,12 @@ def _build_explanation(
     return build_explanation(concluded, audience, not_watched=gaps, rules=rules)
 
 
-def findings_with_remedies(case: Case, budget: _Budget) -> RemedyResults:
-    found = with_remedies(case, findings_of(case), budget)
-    findings = with_waiting_advice(case, with_outlook_in_headline(case, found.findings, found.waiting))
+def findings_with_remedies(case: Case, budget: _Budget, *, all_pods: bool = False) -> RemedyResults:
+    """Return the findings with their remedies. `all_pods`: see `with_remedies`."""
+    found = with_remedies(
+        case, with_stalled_jobs_in_the_way(case, findings_of(case)), budget, all_pods=all_pods
+    )
+    findings = with_waiting_advice(case, with_outlook_in_headline(case, found.findings))
     if budget is not None and not found.plugin_error:
         findings = with_next_steps(case, findings)
     return found._replace(findings=findings)

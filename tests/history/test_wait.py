@@ -11,6 +11,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodAdded, PodBound
 from ganger.history import wait
 from ganger.store.engine import Store
+from ganger.testing.strategies import CLASSES
 from ganger.why.answer.explanation import Explanation
 from ganger.why.waiting import queue as queue_contention
 from ganger.why.waiting.queue import queue_listing_of
@@ -225,3 +226,9 @@ def test_wide_queue_listing_adds_blocking_jobs_and_overtakers(
         "PodGroup/default/few": (UNSET, UNSET),
     }
     assert [replace(each, held_by=UNSET, overtaken_by=UNSET) for each in wide] == list(narrow)
+
+
+def test_later_job_with_a_higher_priority_is_no_overtaker(live: Live) -> None:
+    live.apply(*CLASSES, pod("urgent", gpu=1, priorityClassName="calm")).settle().wait(10)
+    assert live.cluster.state.pods["default/urgent"].node
+    assert not overtakers(live.why(BIG))

@@ -8,14 +8,14 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Outlook
+from ganger.domain.findings.finding import Fix, Outlook
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.why.answer.headline import headline_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from ganger.why.waiting.overview import unstarted_jobs
-from support.comparing.busy_sums import BusySums
-from support.objects.busy_clusters import POOL, POOLS, BusyCluster, busy_clusters
+from support.comparing.busy_sums import BusySums, can_start, running_jobs
+from support.objects.busy_clusters import POOLS, BusyCluster, busy_clusters
 from support.objects.small_clusters import RACK
 from support.questions.asking import case_of
 
@@ -50,49 +50,6 @@ def test_why_outlook_and_remedies_agree_with_brute_force(busy, index):
     for check in CHECKS:
         check(busy, own, answer)
     check_job_list(busy, listed)
-
-
-def running_jobs(busy):
-    """Return the subjects of the jobs that can end. The Pods of a Job that is no gang end one by one."""
-    return {subject for subject, each in busy.progress.items() if each.nodes and not each.job.is_service}
-
-
-def can_start(busy, waiting, deleted=()):
-    """Return True if the job starts after the running jobs have ended, and those that can start then.
-
-    A Job that is no gang gets by with one place. In a StrictFIFO queue, all jobs ahead must get quota first.
-    """
-    gone = {*running_jobs(busy), *deleted} - {waiting.job.subject}
-    if waiting.nodes:
-        return True
-    while True:
-        sums = BusySums(busy, gone)
-        starting = {each.job.subject for each in sums.waiting if can_start_next(sums, each)}
-        if waiting.job.subject in starting or not starting:
-            return bool(starting)
-        gone |= starting
-
-
-def can_start_next(sums, waiting):
-    job = waiting.job
-    if sums.is_gated(waiting) and job.team in sums.busy.strict:
-        line = [each for each in sums.waiting if each.job.team == job.team and each.job.name <= job.name]
-        waiting = sums.after_kueue(line)[-1]
-        return bool(waiting.flavor) and sums.fits(waiting, 1)
-    return sums.fits(waiting, None if job.is_gang else 1)
-
-
-def needs_idle_quota(busy, own):
-    """Return True if the job, or one that it cannot pass, needs the quota of a job without running Pods."""
-    sums, empty, team = BusySums(busy, running_jobs(busy)), BusySums(busy, busy.progress), own.job.team
-    held = [each for each in sums.waiting if sums.is_gated(each) and each.job.team == team]
-    jobs = (each.job for each in held if each == own or (team in busy.strict and is_ahead(busy, each, own)))
-    return any(empty.flavor_for(job, empty.used) and not sums.flavor_for(job, sums.used) for job in jobs)
-
-
-def exceeds_cluster(busy, job):
-    sizes = (POOLS[labels[POOL]] for labels in busy.nodes.values())
-    return sum(min(size[name] // job.requests[name] for name in job.requests) for size in sizes) < job.pods
 
 
 def is_ahead(busy, other, own):
@@ -132,23 +89,16 @@ def remedies_of(answer, *kinds):
 def check_outlook(busy, own, answer):
     """A job waits exactly if it can start, and then its first remedy is to wait."""
     waits = can_start(busy, own)
-    if answer.outlook is Outlook.UNKNOWN:
-        assert needs_idle_quota(busy, own)
-        assert not remedies_of(answer, WAIT_FOR_JOBS)
-        return
     assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
-    if waits and exceeds_cluster(busy, own.job):
-        assert answer.would_help[0].kind == "lowerMinimum"  # its Pods run in turn anyway
-        return
     assert (headline_of(answer).state == "cannot start") != waits
     assert answer.findings[0].summary.startswith("it waits") == waits
-    assert len(remedies_of(answer, WAIT_FOR_JOBS)) == waits
-    assert not waits or answer.would_help[0].kind == WAIT_FOR_JOBS
+    assert len(remedies_of(answer, Fix.WAIT_FOR_JOBS)) == waits
+    assert not waits or answer.would_help[0].kind == Fix.WAIT_FOR_JOBS
 
 
 def check_queue_position(busy, own, answer):
     """Check that the wait remedy gives the queue position, and a time only if that is certain."""
-    for wait in remedies_of(answer, WAIT_FOR_JOBS):
+    for wait in remedies_of(answer, Fix.WAIT_FOR_JOBS):
         ahead = len(jobs_ahead(busy, own))
         assert re.findall(r"behind (\d+) job", answer.findings[0].summary) == [str(ahead)][:ahead]
         assert re.findall(r"it is (\d+)\w\w in line", wait.change) == [str(ahead + 1)][:ahead]
@@ -159,8 +109,8 @@ def check_queue_position(busy, own, answer):
 
 def check_blocking_jobs(busy, own, answer):
     """The jobs to wait for or to delete are enough, and each of them is needed."""
-    for remedy in remedies_of(answer, WAIT_FOR_JOBS, "delete"):
-        if remedy.kind == WAIT_FOR_JOBS:
+    for remedy in remedies_of(answer, Fix.WAIT_FOR_JOBS, "delete"):
+        if remedy.kind == Fix.WAIT_FOR_JOBS:
             ending = running_jobs(busy) - {own.job.subject}
             assert set(remedy.subjects) <= ending
             assert remedy.subjects or BusySums(busy).fits(own) or not BusySums(busy, ending).fits(own)
@@ -193,12 +143,12 @@ def check_new_nodes(busy, own, answer):
 
 def check_rivals(busy, own, answer):
     """No rival can spoil a tested remedy that names none. One that stops work in vain is a detail."""
-    for remedy in remedies_of(answer, WAIT_FOR_JOBS, "addNodes", "delete"):
+    for remedy in remedies_of(answer, Fix.WAIT_FOR_JOBS, "addNodes", "delete"):
         if remedy.proved and not remedy.rivals:
             sums = sums_after(busy, remedy)
             assert not sums.can_lose_room(own, [each for each in sums.waiting if each != own]), remedy.change
     for remedy in answer.would_help:
-        if remedy.rivals and remedy.kind != WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
+        if remedy.rivals and remedy.kind != Fix.WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
             assert remedy.level == 2
 
 

@@ -187,7 +187,10 @@ def test_a_gang_that_fits_no_empty_rack_is_promised_no_hold(sqlite_store):
     world.bind(unit.leader)
     told = _why_of_set(world, sqlite_store)
     (hold,) = (each for each in told.findings if each.code == "scheduling.holdsLater")
-    assert (hold.clauses, told.outlook) == (("it would not fit if the other jobs ended",), "unknown")
+    assert (hold.clauses, told.outlook) == (
+        ("it would not fit after the jobs that can end have ended",),
+        "stuck",
+    )
 
 
 def _refused(manifest, message):

@@ -67,7 +67,7 @@ def test_appending_to_a_branch_leaves_the_parent_log_unchanged(log: EventLog) ->
     branch.append([draft("x")], at=2)
 
     assert log.head() == before
-    assert [event.position for event in branch.branch_events()] == [3]
+    assert [event.position for event in branch.read(2)] == [3]
     assert list(branch.read()) != list(log.read())
 
 

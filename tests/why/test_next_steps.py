@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.why.checks.registry import checks_of
 from ganger.why.next_steps.adding import with_next_steps
 from ganger.why.next_steps.by_code import STEPS
@@ -21,7 +21,7 @@ def test_each_next_step_belongs_to_a_known_finding_code():
 
 
 @pytest.mark.parametrize("status", [Effect.BLOCKS, Effect.WAITS])
-@pytest.mark.parametrize("tried", [(), (Remedy(kind="addNode", phrase=("add",), remains=("no fit",)),)])
+@pytest.mark.parametrize("tried", [(), (Remedy(kind=Fix.ADD_NODES, phrase=("add",), remains=("no fit",)),)])
 def test_every_finding_code_gets_one_untested_next_step(status, tried):
     with case_of([NODE, batch_job(), pod("a", batch_job(), "Pending")], ASKED) as case:
         for code in STEPS if tried else CODES:

@@ -80,7 +80,7 @@ def test_job_behind_never_ending_pods_cannot_start_and_gets_node_advice():
 
 @pytest.mark.parametrize(("kind", "ends"), [("RayJob", True), ("RayCluster", False)])
 def test_job_is_waiting_behind_ray_job_but_stuck_behind_ray_cluster(kind, ends):
-    template = {"spec": spec_of({"cpu": "64"}, restartPolicy="Always" if ends else "Never")}
+    template = {"spec": spec_of({"cpu": "60"}, restartPolicy="Always" if ends else "Never")}
     spec = {"headGroupSpec": {"template": template}}
     ray = thing(kind, "ray", api="ray.io/v1", spec={"rayClusterSpec": spec} if ends else spec)
     head = thing("Pod", "ray-head", spec=template["spec"] | {"nodeName": "n"}, status={"phase": "Running"})
@@ -148,7 +148,7 @@ def test_job_is_not_told_to_wait_if_the_anti_affinity_of_a_service_bars_its_only
     answered = answer(objects, TRAIN, forks=300)
     assert answered.outlook == answer(objects, TRAIN).outlook == "stuck"
     assert default_advice(answered)[0] == "add a node like n (tested)"
-    assert b"the podAntiAffinity of Pod server-0 bars it" in json.encode(answered.findings[0])
+    assert b"Pod team/server-0 on n must not run in the same" in json.encode(answered.findings[0])
 
 
 @pytest.mark.slow(one_in=3)
@@ -216,12 +216,15 @@ def test_a_job_that_can_miss_its_own_deadline_is_warned():
     )
 
 
-@pytest.mark.parametrize(("completions", "first"), [(2, "delete"), (500, "waitForJobs")])
-def test_first_remedy_deletes_deadlocked_jobs_but_waits_for_sweep_jobs(completions, first):
+@pytest.mark.parametrize(
+    ("mode", "completions", "first"),
+    [("Indexed", 2, "delete"), ("Indexed", 500, "waitForJobs"), ("NonIndexed", 2, "waitForJobs")],
+)
+def test_first_remedy_deletes_deadlocked_jobs_but_waits_for_sweep_jobs(mode, completions, first):
     others = []
     for name in "ab":
         (owner, running), (_, waiting) = job(name, 32, nodeName="n"), job(name, 32)
-        owner["spec"] |= {"parallelism": 2, "completions": completions}
+        owner["spec"] |= {"parallelism": 2, "completions": completions, "completionMode": mode}
         waiting["metadata"] |= {"name": f"{name}-1", "uid": f"{name}-1"}
         others += owner, running, waiting
     assert ask_why(*others, *job("train", 8, 2)).would_help[0].kind == first
@@ -233,7 +236,8 @@ def test_advice_lets_pods_run_in_turn_only_for_non_indexed_job(mode, waits):
     owner["spec"] |= {"parallelism": 2, "completions": 2, "completionMode": mode}
     second["metadata"] |= {"name": "train-1", "uid": "train-1"}
     answered = ask_why(server(32), *job("large", 32, nodeName="n"), owner, first, second)
-    assert ("can run in turn" in answered.would_help[0].change) == waits
+    assert ("starts some of its Pods" in answered.would_help[0].change) == waits
+    assert ("if its Pods need each other" in answered.findings[0].text) == waits
 
 
 def test_new_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():

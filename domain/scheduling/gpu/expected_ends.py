@@ -18,6 +18,7 @@ from ganger.domain.scheduling.victims import never_preempts, priority_as_victim
 from ganger.domain.state.deadlines import deadline_of, time_limits_revision
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 
 NEVER: Final = 4 * LATEST
@@ -51,15 +52,10 @@ class NodeForecast(NamedTuple):
     """The answers of `Forecast._simulate_drain` for this node."""
 
 
-def is_expected_to_end(pod: Pod) -> bool:
-    """Whether `pod` ends by itself. DaemonSet, Deployment and static Pods run indefinitely."""
-    return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
-
-
 def cache_and_changed_nodes(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
     """Return the cache for the key `about`, and the nodes whose Pods have changed since its last update.
 
-    The cache is emptied when nodes or time limits change.
+    The cache is emptied when nodes, time limits or the owners of Pods change.
     """
     cache, changed = state.pods_by_node.cache_and_changed_nodes(about)
     columns, revision = state.nodes.current_columns(), (time_limits_revision(state), state.observed)
@@ -129,7 +125,7 @@ class Forecast:
             since, deadline = _start_of_running_or_stopping(pod), deadline_of(state, pod, now)
             if below is not None and priority_as_victim(state, pod) < below and state.may_evict(pod):
                 since, deadline = 0, HAS_ROOM
-            elif not is_expected_to_end(pod):
+            elif not ends_by_itself(state, pod):
                 if deadline is None:
                     continue
                 since = -LATEST

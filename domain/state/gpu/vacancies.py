@@ -152,7 +152,7 @@ def refresh_all_vacancies(state: State, at: int) -> None:
         state.gpu.vacancies.clear()
         state.gpu.lost_replicas.clear()
         return
-    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+    succeeded = state.member_counts().succeeded
     for name in sorted(
         {state.forest.root_entity_name(group) for group in state.members} - state.gpu.vacancies.keys()
     ):
@@ -161,7 +161,7 @@ def refresh_all_vacancies(state: State, at: int) -> None:
             state,
             name,
             at,
-            Vacancies(succeeded=_sorted_positive_counts(Counter({leaf: succeeded[leaf] for leaf in leaves}))),
+            Vacancies(succeeded=_sorted_positive_counts(Counter({leaf: succeeded(leaf) for leaf in leaves}))),
         )
 
 
@@ -333,7 +333,9 @@ def _store_vacancies(
     elif is_certain:
         more = dict(updated.succeeded)
         if state.gpu.setbacks.stuck:
-            more |= {group: more.get(group, 0) - count for group, count in count_stuck_members(state).items()}
+            more |= {
+                group: more.get(group, 0) - count for group, count in _count_stuck_members(state).items()
+            }
         is_short = not state.has_minimum(root, more)
         since = at if updated.short_us is None else updated.short_us
         updated = replace(updated, short_us=since if is_short else None)
@@ -353,7 +355,7 @@ def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) ->
     return not lost.is_preempted and at < lost.since_us + keep_us
 
 
-def count_stuck_members(state: State) -> Counter[str]:
+def _count_stuck_members(state: State) -> Counter[str]:
     """Count each PodGroup's Pods that are stuck terminating. Though on nodes, they count as lost."""
     pods = (state.pods.get(key) for key in state.gpu.setbacks.stuck)
     return Counter(pod.group for pod in pods if pod and pod.group and not pod.terminal)

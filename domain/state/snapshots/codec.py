@@ -24,14 +24,15 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SpecCache
 
-FORMAT = 19
+FORMAT = 20
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "7b3d4128697615fb"
+LAYOUT_DIGEST = "ed34aeccbd9bf929"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, FORMAT)
-"""The versions in which a window of a log may begin. Version 18 has no `gpuResources` of a recorder.
+READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, FORMAT)
+"""The versions in which a window of a log may begin. In version 19, no Pod has an `operator_job`.
+Version 18 also has no `gpuResources` of a recorder.
 Version 17 also has no records of jobs, and names the owner of a vacancy without its kind.
 Version 16 also has no setbacks and no turns.
 Version 15 also knows no services of Pods.

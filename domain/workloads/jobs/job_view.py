@@ -6,21 +6,27 @@ workers that an autoscaler has added.
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
 from ganger.domain.workloads.jobs.ownership import JobNode, OwnershipIndex, ownership_index_for
 from ganger.domain.workloads.jobs.pods_of_jobs import filter_simulated_pods, roles_still_missing
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 __all__ = ["JobPart", "JobView"]
+
+_KINDS_OF_LONE_REPLICAS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
 
 
 class JobView(NamedTuple):
@@ -31,6 +37,9 @@ class JobView(NamedTuple):
     None if unknown. `missing` are the desired Pods that do not exist, with template paths into the top-level
     object. A failed or terminating Pod counts as missing until it is replaced. An ended job has no missing
     Pods.
+
+    `pods_need_each_other` is True if the job has a gang, or if its kind says so. It is None for a plain Job:
+    its Pods may run in turn, or wait for each other.
     """
 
     ref: Ref
@@ -40,6 +49,12 @@ class JobView(NamedTuple):
     wanted: int | None = None
     needed: int | None = None
     missing: tuple[PodRole, ...] = ()
+    pods_need_each_other: bool | None = True
+
+    @property
+    def needs_room_for_all(self) -> bool:
+        """Whether it cannot start before all `needed` Pods fit at once: not so a plain Job or a rollout."""
+        return self.pods_need_each_other is not None and self.replicas_without_surge == self.wanted
 
     @property
     def replicas_without_surge(self) -> int | None:
@@ -87,6 +102,7 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     records: list[Pod | Group] = [*members, *owned]
     groups = {root.subject: root for each in records if (root := root_group_of(state, each)) is not None}
     view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))
+    view = view._replace(pods_need_each_other=_has_gang(state, view) or _needs_each_other_by_kind(view))
     if top.facts is None or lacking is None:
         return view
     if top.facts.manager and not (pods or top.facts.has_ended):
@@ -99,6 +115,33 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     view = view._replace(wanted=wanted, missing=tuple(lacking))
     needed = top.facts.minimum or wanted - _spare_pod_count(state, view)
     return view._replace(needed=min(wanted, needed))
+
+
+def _has_gang(state: State, job: JobView) -> bool:
+    """Whether a scheduler binds the job's Pods together. Kueue admits them together, but binds none."""
+    facts = job.parts[0].facts
+    specs = (
+        [(role.template or {}).get("spec") or {} for role in facts.roles] if facts and not job.pods else []
+    )
+    schedulers = {*(pod.spec.scheduler for pod in job.pods), *(each.get("schedulerName") for each in specs)}
+    has_own_scheduler = not schedulers <= {DEFAULT_SCHEDULER, None}
+    if specs and (has_own_scheduler or any(each.get("schedulingGroup") for each in specs)):
+        return True  # its gang may come with its Pods
+    workloads = state.read_objects.get(KUEUE_WORKLOAD.name, {})
+    return any(
+        (group.min_count > 1 or group.kind != POD_GROUP.name)
+        and (has_own_scheduler or group.key not in workloads)
+        for group in job.groups
+    )
+
+
+def _needs_each_other_by_kind(job: JobView) -> bool | None:
+    top = job.parts[0]
+    if top.facts is not None:
+        return top.facts.pods_need_each_other
+    if isinstance(top.reader, BatchJobReader | CronJobReader):
+        return any(label == COMPLETION_INDEX for pod in job.pods for label, _ in pod.labels) or None
+    return top.ref.kind not in _KINDS_OF_LONE_REPLICAS
 
 
 def _collect_job_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:

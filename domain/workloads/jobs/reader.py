@@ -130,6 +130,7 @@ class JobFacts(NamedTuple):
     - `is_autoscaled`: whether an autoscaler chooses the job's size, and not its user.
     - `locks`: the locks that the job has, as the messages of waiting jobs name them.
     - `blocked`: the condition by which its controller makes no Pod until its scheduling objects are right.
+    - `pods_need_each_other`: whether its Pods work only together, even without a gang; None if unknown.
     - `enough_to_work`: how many running Pods may do work without the others; None if it needs all.
     - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
     - `absent`: an object without which it gets no Pods, and which is known not to exist.
@@ -157,6 +158,7 @@ class JobFacts(NamedTuple):
     locks: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     blocked: Quoted | None = None
+    pods_need_each_other: bool | None = True
     enough_to_work: int | None = None
     revision: str = ""
     failed_pods: int = 0
@@ -242,9 +244,6 @@ class JobReader(ABC):
 
     is_service: bool = False
     """Whether it runs Pods for as long as it exists, and so may have had others before."""
-
-    has_lone_replicas: bool = False
-    """Whether each of its Pods does its work without the others."""
 
     repeats: bool = False
     """Whether each of its children is a run of its own."""

@@ -37,16 +37,17 @@ def parse_and_summarize_job(reader: JobReader, trimmed: bytes) -> ParsedJob:
 def with_pod_count_summary(
     reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts | None
 ) -> dict[str, Any]:
-    """Return `manifest` with the field SUMMARY, unless it is not known how many Pods the job wants."""
+    """Return `manifest` with the field SUMMARY, which has what is known of the job's end and Pod count."""
     plain = {name: value for name, value in manifest.items() if name != SUMMARY}
+    summary: dict[str, Any] = {} if reader.ends is None else {"ends": reader.ends}
     if (
         facts is None
         or reader.repeats
         or any(role.template is None and not role.number for role in facts.roles)
     ):
-        return plain
+        return {**plain, SUMMARY: summary} if summary else plain
     is_stopped = facts.has_ended or facts.suspended or manifest["metadata"].get("deletionTimestamp")
-    summary: dict[str, Any] = {"wantedPods": 0 if is_stopped else sum(role.number for role in facts.roles)}
+    summary["wantedPods"] = 0 if is_stopped else sum(role.number for role in facts.roles)
     if label := reader.name_label or (ANY_LABEL if isinstance(reader, JobKindReader) else ""):
         summary["nameLabel"] = label
     if facts.failed_pods:

@@ -117,5 +117,4 @@ def _pods_needed_for_minimum(state: State, tree: Tree) -> Iterator[Pod]:
         ]:
             yield from pods
     else:
-        lacking = group.min_count - len(state.members_of(group.key).bound)
-        yield from pending_pods_of(state, group.key)[: max(lacking, 0)]
+        yield from pending_pods_of(state, group.key)[: state.count_missing_pods(group)]

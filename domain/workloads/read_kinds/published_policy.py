@@ -12,7 +12,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
-from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.log.events import Payload, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.domain.workloads.trimming.declaration import ReadKind, fields
 
@@ -83,3 +83,16 @@ def published_policy(state: State, scheduler: str) -> PublishedPolicy | None:
         return None
     holder = (lease.manifest.get("spec") or {}).get("holderIdentity")
     return found if holder and found.holder == holder and found.policy in POLICIES else None
+
+
+def published_policy_events(state: State, scheduler: str, *others: str) -> list[Payload]:
+    """Return the events after which a copy of an observed cluster schedules as `scheduler` does.
+
+    There are none unless its Lease names the policy `gpu`. The store of `ganger schedule` needs none.
+    A State has one policy, so it also applies to the Pods of the `others`; no further Pods are scheduled.
+    """
+    published = published_policy(state, scheduler) if state.is_observe_only else None
+    if not (state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
+        return []
+    config = msgspec.structs.replace(state.config, gpu=policy, retry="onChange")
+    return [*state.observed.scheduler_change_events((scheduler, *others)), config]

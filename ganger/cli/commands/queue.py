@@ -53,7 +53,7 @@ def command(
     system), `incomplete` (its group does not exist) or `binding` (placed, and waits for volumes or devices).
 
     For the first 100 entries, `-o wide` adds the jobs that occupy suitable nodes, and the younger jobs that
-    started first.
+    started first without a higher priority.
     """
     listing = _read_queue_listing(settings, server=server, at=at, wide=output == "wide")
     only = namespace if options.is_option_given("namespace") and not all_namespaces else None
@@ -108,7 +108,7 @@ def _abbreviate_name_list(names: tuple[str, ...] | UnsetType) -> str:
 def _queue_rows(waiters: Sequence[QueuedEntity], now: int) -> list[list[str]]:
     return [
         [
-            waiter.entity,
+            waiter.job or waiter.entity,
             waiter.lane,
             str(waiter.place),
             str(waiter.priority),

@@ -22,10 +22,10 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
-from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.explaining.analysis import Analysis
+from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.proving import RemedyResults
 
 _NO_ROOM: Final = "there is no room for it: "
@@ -58,7 +58,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         failures=remedied.failures,
         job=None if case.ref.kind in SCHEDULED_KINDS else job_pod_counts(case),
         started=started,
-        outlook=UNSET if started or not findings else classify_waiting_or_stuck(case, findings),
+        outlook=UNSET if started or not findings else prospect_of(case, findings).outlook,
         comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,

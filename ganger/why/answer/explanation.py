@@ -175,8 +175,8 @@ class Explanation(Brief, frozen=True, kw_only=True):
     more_holders: int = 0
     """How many further entries `holders` leaves out."""
     overtaken_by: tuple[Overtaker, ...] = ()
-    """The Pods that were created later and started first on those nodes. The latest start is first, and there
-    are at most 100 entries."""
+    """The Pods that were created later, have no higher priority, and started first on those nodes. The latest
+    start is first, and there are at most 100 entries."""
     more_overtakers: int = 0
     """How many further entries `overtaken_by` leaves out."""
     overtakers_cut_off: bool = False

@@ -1,20 +1,15 @@
-"""The outlook in the first line: the job waits its turn, later jobs overtake it, or it cannot start.
-
-A job waits only if it fits once the jobs that can end have ended. A search for those jobs decides that.
-Without a search, as in the list of all jobs, a count does.
-"""
+"""Puts the outlook into the first line: the job waits its turn, is overtaken, or cannot start."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import find_unread_nodes
-from ganger.domain.describing.contention import pod_start_time
+from ganger.domain.describing.contention import overtakes, pod_start_time
 from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
-from ganger.domain.findings.harm import USE_GPU_POLICY
+from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.ages import for_duration_suffix, format_duration, format_duration_ceil
 from ganger.domain.kube.policy import GpuPolicy
@@ -24,158 +19,98 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.refused_entities import Demand
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import (
-    WaitOutcome,
-    cause_that_outlasts_other_jobs,
-    fits_when_jobs_end,
-    may_lack_nodes_after_admission,
-    pod_will_end,
-    room_when_jobs_end,
-    running_job_of,
-    waits_only_for_other_jobs,
-)
-from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.checks.competing_jobs import (
+from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
+from ganger.why.checks.common.free_room import FreeRoom, exceeds_empty_nodes
+from ganger.why.counterfactuals.protected_pods import is_system_pod
+from ganger.why.outlook.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
     job_of_queried_object,
     scarcest_resource,
 )
-from ganger.why.checks.scheduling.rollout import rollout_can_make_room
-from ganger.why.counterfactuals.protected_pods import is_system_pod
+from ganger.why.outlook.prospect import Prospect, is_certain, prospect_of
+
+_EVEN_ALONE: Final = ", even if all other jobs end"
+_IF_TOGETHER: Final = "if its Pods need each other, "
 
 
-def with_outlook_in_headline(
-    case: Case, findings: Sequence[Finding], waiting: WaitOutcome = WaitOutcome.NOT_TESTED
-) -> list[Finding]:
+def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """Return `findings` with a headline that states if the job waits its turn or can never start."""
-    updated = [_with_never_starts_clause(case, each, findings) for each in findings]
-    if waits_only_for_other_jobs(updated):
-        updated = _with_wait_outlook(case, updated, waiting)
-    if (
-        updated
-        and updated[0].is_used_by_others is False
-        and _is_headline_uncertain(updated)
-        and not _can_never_start(case, updated[0], updated)
-    ):
-        updated[0] = replace(updated[0], is_used_by_others=None)
-    return updated
-
-
-def _is_headline_uncertain(findings: Sequence[Finding]) -> bool:
-    """Return True if the cluster contradicts the main finding, or its stage has unknowns or open waits."""
-    beside = (each for each in findings if each.stage is findings[0].stage and not each.is_about_unread)
-    return findings[0].agrees is False or any(
-        each.status is Effect.UNKNOWN or (each.status is Effect.WAITS and not each.is_used_by_others)
-        for each in beside
-    )
-
-
-def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome) -> list[Finding]:
-    """Return `findings` with a headline on whether the job waits its turn, or waits in vain."""
-    main, is_single = findings[0], case.level > 0 and case.shared is None
-    if waiting is not WaitOutcome.HELPS and (lasting := cause_that_outlasts_other_jobs(findings)) is not None:
-        if _may_have_more_capacity(case, lasting, findings):
-            return findings
-        summary = (*main.summary, "; after that, ", *lasting.summary)
-        return _mark_waiting_futile(replace(main, summary=summary), findings)
-    can_wait = {WaitOutcome.HELPS: True, WaitOutcome.IN_VAIN: False}.get(waiting)
-    if waiting is WaitOutcome.NOT_TESTED and (can_wait := case.cached(fits_when_jobs_end)) is not False:
-        if can_wait is None and may_lack_nodes_after_admission(case):
-            summary = (*main.summary, "; after that, the nodes of its flavor may never have room for it")
-            return [replace(main, summary=summary, is_used_by_others=None), *findings[1:]]
-        can_wait = (
-            all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
-        ) or None
-    if can_wait is False and (makes_room := rollout_can_make_room(case)) is not False:
-        return [_with_rollout_outlook(main, is_certain=bool(makes_room)), *findings[1:]]
+    if not findings:
+        return []
+    prospect, is_single = prospect_of(case, findings), case.level > 0 and case.shared is None
+    main, *others = findings
+    if not (prospect.is_tested and prospect.outlook is Outlook.WAITING):  # else it gets another flavor later
+        main, *others = (_with_never_starts_clause(case, each, findings) for each in findings)
+    if not (prospect.is_tested and main.is_blocking):
+        return [main, *others]
     if is_single:
         main = main.with_clauses_after_first(
-            _resource_users_clauses(case, main, only_lasting=can_wait is False)
+            _resource_users_clauses(case, main, only_lasting=prospect.outlook is Outlook.STUCK)
         )
-    if can_wait is False and not _may_have_more_capacity(case, main, findings):
-        later = (each for each in findings if each.stage is Stage.SCHEDULING and each.needs_change)
-        lasting = next(later, main) if waiting is WaitOutcome.IN_VAIN else main
-        then = () if lasting.stage is main.stage else ("; after that, ", *lasting.summary)
-        summary = (*main.summary, *then, ", even after all jobs that can end have ended")
-        clauses = (*_lasting_anti_affinity_clause(case, main), *main.clauses)
-        return _mark_waiting_futile(replace(main, summary=summary, clauses=clauses), findings)
-    if not can_wait:
-        return [main, *findings[1:]]
-    if not is_single:
-        return [replace(main, summary=("it waits its turn; ", *main.summary)), *findings[1:]]
-    return [_with_queue_position(case, main), *findings[1:]]
+    if prospect.outlook is Outlook.WAITING:
+        if not is_single:
+            return [replace(main, summary=("it waits its turn; ", *main.summary)), *others]
+        return [_with_queue_position(case, _with_caveat_for_plain_job(case, main)), *others]
+    main = _with_remaining_cause(case, main, prospect, findings)
+    return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 
 
-def _with_rollout_outlook(main: Finding, *, is_certain: bool) -> Finding:
-    """Return `main` for a new Pod that needs the room of old Pods, which its rollout may still remove."""
-    if not is_certain:
-        summary = (*main.summary, "; its rollout may not remove enough old Pods")
-        return replace(main, summary=summary, is_used_by_others=None)
-    summary = (*main.summary, " until its rollout removes an old Pod")
-    wait = Remedy(kind=WAIT_FOR_JOBS, phrase=("wait: the rollout goes on when its bound Pods are ready",))
-    return replace(main, summary=summary, remedies=(wait, *main.remedies))
-
-
-def _lasting_anti_affinity_clause(case: Case, main: Finding) -> Iterator[Phrase]:
-    """Yield a clause if a job that lacks resources now would then be barred by anti-affinity."""
-    if main.code != Code.SCHEDULING_RESOURCES or not (pods := case.job.pending):
-        return
-    room, counts = room_when_jobs_end(case), Counter(pod.spec.shape for pod in pods)
-    demand, index = Demand(tuple(counts.items()), len(pods), 0, ""), room.anti_affinity
-    if room.may_fit_demand(demand) and not room.fits_pods(demand, pods):
-        terms = frozenset.union(*map(index.terms_barring_pod, pods))
-        barring = sorted({pod.subject for term in terms for pod in index.pods_by_term[term]})
-        who = join_first_few((Ref.parse(each),) for each in barring)
-        yield "the podAntiAffinity of ", *who, " bars it from nodes that it needs"
-
-
-def _can_never_start(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
-    return (
-        finding.never and finding.agrees is not False and not _may_have_more_capacity(case, finding, findings)
-    )
+def _with_remaining_cause(
+    case: Case, main: Finding, prospect: Prospect, findings: Sequence[Finding]
+) -> Finding:
+    """Return `main` with what still stops the job, or is not known, once the other jobs have ended."""
+    cause = prospect.remains or prospect.doubt
+    if cause is not None and case.shared is None and all(each.code != cause.code for each in findings):
+        first, *more = [each for each in cause.clauses[:2] if each not in main.clauses] or [cause.summary]
+        main = main.with_clauses_after_first([("once other jobs have ended, ", *first), *more])
+    if prospect.outlook is not Outlook.STUCK:
+        return replace(main, summary=(*main.summary, "; ganger cannot tell whether waiting helps"))
+    if cause is None:
+        return replace(main, summary=(*main.summary, "; a job ahead of it cannot start"))
+    then = () if cause.stage is main.stage else ("; after that, ", *cause.summary)
+    lacks_nodes = cause.stage is Stage.SCHEDULING or cause.code == Code.QUEUE_TOPOLOGY
+    if cause.never and not _may_get_new_nodes(case, cause):
+        then = (*then, _EVEN_ALONE)
+    elif cause.is_contention and lacks_nodes and not _may_get_new_nodes(case, cause):
+        then = (*then, ", even after all jobs that can end have ended")
+    return replace(main, summary=(*main.summary, *then))
 
 
 def _with_never_starts_clause(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
-    if _can_never_start(case, finding, findings):
-        return replace(finding, summary=(*finding.summary, ", even if all other jobs end"))
+    if finding.never and is_certain(finding, findings) and not _may_get_new_nodes(case, finding):
+        return replace(finding, summary=(*finding.summary, _EVEN_ALONE))
     return finding
 
 
-def _may_have_more_capacity(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
-    """Return True if there may be more room than on the nodes that were read."""
+def _may_get_new_nodes(case: Case, finding: Finding) -> bool:
+    """Return True if the job lacks nodes, and an autoscaler has answered its Pods."""
     if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
         return False
     from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 
-    placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
-    if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
-        return True
-    state = case.state
-    lacks_nodes = state.cached(
-        find_unread_nodes, state.position, lambda: bool(find_unread_nodes(case.cluster, state))
-    )
-    return lacks_nodes or bool(autoscaler_replies_to_pods(case))
+    return bool(autoscaler_replies_to_pods(case))
 
 
-def _may_clear_by_waiting(finding: Finding) -> bool:
-    if finding.needs_change:
-        return finding.lacks_what_others_use or bool(finding.results_from)
-    return finding.status is not Effect.UNKNOWN or finding.is_about_unread
+def _with_caveat_for_plain_job(case: Case, main: Finding) -> Finding:
+    """Add what holds for a plain Job if its Pods need each other, which ganger cannot know."""
+    job = case.job
+    number = job.needed or len(job.bound) + len(job.pending)
+    if job.pods_need_each_other is not None or number < 2:
+        return main
+    from ganger.why.checks.scheduling.deadlock import NodeDeadlockCheck
 
-
-def _has_wait_remedy(findings: Sequence[Finding]) -> bool:
-    return any(each.kind == WAIT_FOR_JOBS for each in findings[0].remedies)
-
-
-def _mark_waiting_futile(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
-    """Return `findings` with `main` as the headline of a job for which waiting is in vain."""
-    every = (replace(main, is_used_by_others=False), *findings[1:])
-    return [each.without_wait_remedy() for each in every]
+    if deadlock := next(NodeDeadlockCheck().run(case, if_needing_each_other=True), None):
+        return main.with_clauses_after_first([(_IF_TOGETHER, *deadlock.summary)])
+    if exceeds_empty_nodes(job._replace(pods_need_each_other=True), case.state, job.pending, None):
+        return main.with_clauses_after_first(
+            [(_IF_TOGETHER, f"it cannot start: all {number} never fit at once")]
+        )
+    last = () if main.stage is Stage.QUEUE else ((_IF_TOGETHER, f"all {number} must fit at once"),)
+    return replace(main, clauses=(*main.clauses, *last))
 
 
 # The queue position
@@ -190,12 +125,12 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
     ):  # these name one job already
         count = f"{count_noun(len(ahead), 'job')} {by_count(len(ahead), 'is', 'are')} ahead of it: "
         main = main.with_clauses_after_first([(count, *join_first_few((job,) for job in ahead))])
-    others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
-    wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
-    wait = _with_wait_estimate(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), competitors)
+    others = [each for each in main.remedies if each.kind != Fix.WAIT_FOR_JOBS]
+    wait = next((each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS), None)
+    wait = _with_wait_estimate(case, wait or Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=()), competitors)
     remedies = [_with_deadline_warning(case, wait), *others]
     if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
-        remedies = [stop, *(each for each in remedies if each.kind != USE_GPU_POLICY)]
+        remedies = [stop, *(each for each in remedies if each.kind != Fix.USE_POLICY_GPU)]
     cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
     return replace(
         main, summary=(_describe_queue_position(competitors, overtakers), *cause), remedies=tuple(remedies)
@@ -262,16 +197,17 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
         workload, resource = queued.workload, scarcest_resource(queued) or ""
         flavors = queued.usable_flavors(workload)
         count = sum(
-            each.created_us > workload.created_us and each.priority <= workload.priority
+            overtakes(
+                each.created_us, each.priority, since=workload.created_us, own_priority=workload.priority
+            )
             for each in queued.objects.workloads.values()
             if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
             if total_request(each.pod_sets, resource)
             if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
         )
     else:
-        wait, entity = case.cached(wait_history_of_case), None if case.unit is None else case.unit.entity
-        count = sum(entity is not None and each.priority <= entity.priority for each in wait.overtaken_by)
-        count += wait.more_overtakers
+        wait = case.cached(wait_history_of_case)
+        count = len(wait.overtaken_by) + wait.more_overtakers
         least = "at least " if wait.overtakers_cut_off else ""
     return f"{least}{count_noun(count, 'later job')}" if count else ""
 
@@ -297,7 +233,7 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
     words = (
         f"{how}, which reserves nodes for a job after {format_duration(GpuPolicy().hold_after_us or 0)}",
     )
-    return Remedy(kind=USE_GPU_POLICY, phrase=words, stops_overtaking=True)
+    return Remedy(kind=Fix.USE_POLICY_GPU, phrase=words, stops_overtaking=True)
 
 
 # The users

@@ -6,8 +6,9 @@ from msgspec import UNSET
 
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.harm import Harm, harm_of
+from ganger.domain.findings.harm import harm_of
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus, gpu_noun
@@ -28,7 +29,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
     return HelpfulChange(
         change=audience.render(remedy.phrase),
         proved=remedy.proved,
-        kind=remedy.kind,
+        kind=str(remedy.kind),
         subjects=tuple(filter(audience.sees, remedy.subjects)),
         before=remedy.before,
         after=remedy.after,

@@ -201,7 +201,7 @@ def _with_past_preemption_note(unit: SchedulingUnit, status: SchedulingStatus) -
     elif quorum is not None and quorum.scheduled < quorum.min_count:
         lost = last_preemption_of_group(cluster, state, record)
         if lost is not None and verdict is VerdictKind.SCHEDULED:
-            done = sum(pod.group == record.key and pod.phase == "Succeeded" for pod in state.pods.values())
+            done = state.member_counts().succeeded(record.key)
             verdict = VerdictKind.PARTLY_SCHEDULED if quorum.scheduled + done < quorum.min_count else verdict
     return replace(
         status,

@@ -34,10 +34,7 @@ def gang_shortfall(case: Case) -> Shortfall | None:
     tree = state.forest.tree(group)
     if tree.has_minimum(working.__getitem__):
         return None
-    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
-    if (known := state.gpu.vacancies.get(state.forest.root_entity_name(group.key, group.kind))) is not None:
-        for leaf, count in known.succeeded:  # the policy `gpu` also knows those that were deleted since
-            succeeded[leaf] = max(succeeded[leaf], count)
-    counted = tree.count_toward_minimum(lambda leaf: working[leaf] + succeeded[leaf])
-    has_succeeded = any(succeeded[leaf.group.key] for leaf in tree.leaves())
+    succeeded = state.member_counts().succeeded
+    counted = tree.count_toward_minimum(lambda leaf: working[leaf] + succeeded(leaf))
+    has_succeeded = any(succeeded(leaf.group.key) for leaf in tree.leaves())
     return Shortfall(group, counted, has_succeeded) if counted < group.min_count else None

@@ -1,7 +1,7 @@
 """A Case: one job at one moment, as every check sees it."""
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import chain
 from typing import Any, Final, TypeVar, cast
@@ -51,10 +51,17 @@ class Case:
     original: "Case | None" = None
     shared: SharedStateCopy | None = None
     """Set where all jobs are asked about. Then no check may need a State of its own."""
+    common: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
+    """The cache of `cached_for_all_jobs`."""
+    tests_next_pod: bool = False
+    """Whether one more Pod is enough for a job whose Pods are not known to need each other."""
 
     @cached_property
     def job(self) -> JobView:
-        return view_of(self.state, self.manifests_at, self.ref, self.makers)
+        job = view_of(self.state, self.manifests_at, self.ref, self.makers)
+        if self.tests_next_pod and job.pods_need_each_other is None and job.needed:
+            return job._replace(needed=min(job.needed, len(job.bound) + 1))
+        return job
 
     @property
     def makers(self) -> OwnerLookup:
@@ -77,11 +84,19 @@ class Case:
     @cached_property
     def unit(self) -> SchedulingUnit | None:
         """Return what the scheduler tries as a whole for this job; None if it has no Pod or group."""
-        if self.record is None:
+        if (record := self.record) is None:
             return None
-        return SchedulingUnit(
-            self.trial(), self.record, self.now, self.forked_at is not None, self.level, self.shared
-        )
+        trial = self.trial()
+        if self.needs_one_pod and isinstance(record, Group) and record.min_count > 1 and self.job.pending:
+            from ganger.why.trial.admitted_gangs import assume_basic_policy
+
+            trial = assume_basic_policy(trial.fork(), record)  # it is a Workload of Kueue
+            record = trial.state.groups[record.key]
+        return SchedulingUnit(trial, record, self.now, self.forked_at is not None, self.level, self.shared)
+
+    @property
+    def needs_one_pod(self) -> bool:
+        return self.tests_next_pod and self.job.pods_need_each_other is None
 
     @property
     def refusal(self) -> SchedulerRefusal | None:
@@ -110,7 +125,17 @@ class Case:
         )
 
     def for_other_job(self, ref: Ref) -> "Case":
-        return self.cached_for_all_jobs(lambda _: replace(self, ref=ref), (Case.for_other_job, ref))
+        """Return the Case of another job of the same State, without details."""
+
+        def other_case(_: Case) -> Case:
+            before = self.original
+            is_new = before is None or (
+                ref.kind in SCHEDULED_KINDS and not record_of(before.state, ref.kind, ref.key)
+            )
+            original = None if before is None or is_new else before.for_other_job(ref)
+            return replace(self, ref=ref, level=0, shared=None, original=original, tests_next_pod=False)
+
+        return self.cached_for_all_jobs(other_case, (Case.for_other_job, ref))
 
     def cached(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
         """Return `compute(self)`, computed once for this Case, or once for each `key`."""
@@ -120,11 +145,9 @@ class Case:
 
     def cached_for_all_jobs(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
         """Return `compute(self)`, computed once for all jobs of `state`, or for all with the same `key`."""
-        shared = self.shared
-        cache = shared.computed if shared is not None and shared.is_copy_of(self.state) else self._cache
-        if (key := compute if key is None else key) not in cache:
-            cache[key] = compute(self)
-        return cast(T, cache[key])
+        if (key := (self.state, compute if key is None else key)) not in self.common:
+            self.common[key] = compute(self)
+        return cast(T, self.common[key])
 
     @cached_property
     def _cache(self) -> dict[object, object]:
@@ -146,6 +169,7 @@ class Case:
             forked_at,
             trial.made,
             self.original or self,
+            tests_next_pod=self.tests_next_pod,
         )
 
     def after_edits(self, edits: Sequence[Edit]) -> "Case | None":

@@ -163,7 +163,8 @@ def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:
     spec = pod.spec
     peer = spec.peer if has_terms or spec.peer.terms or spec.shape.spread else None
     asked = replace(spec.shape, images=()), peer, spec.priority, spec.preemption_policy, spec.scheduler
-    return asked, spec.ends, replace(pod.exceptions, wait=None), _condition_equality_key(pod.condition)
+    rare = replace(pod.exceptions, wait=None, operator_job=None)
+    return asked, spec.ends, rare, _condition_equality_key(pod.condition)
 
 
 def _group_equality_key(group: Group) -> Hashable:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
 from ganger.domain.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
@@ -24,7 +24,6 @@ from ganger.why.case.group_names import annotations_of, minimum_field_phrase, th
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.counterfactuals.deletions import deletion_remedy
 
-LOWER_MINIMUM: Final = "lowerMinimum"
 _SIZE_FIELDS: Final = ("parallelism", "replicas")
 """The fields beside a template that give the number of its Pods."""
 _BUILT_IN_API_GROUPS: Final = ("apps", "batch")
@@ -102,7 +101,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
                 step = follow_up_step_clause(case, is_template=True)
                 patches = patches if not step or top.reader.in_the_way else ()
         return Remedy(
-            kind=LOWER_MINIMUM,
+            kind=Fix.LOWER_MINIMUM,
             phrase=(
                 f"lower {' and '.join(names)} of {whose}",
                 top.ref,

@@ -183,7 +183,7 @@ class PastCluster:
         """Return True for a PodGroup with running members, but fewer than its minimum."""
         if isinstance(record, Pod) or record.kind != POD_GROUP:
             return False
-        return 0 < len(self.state.members_of(record.key).bound) < record.min_count
+        return self.state.is_below_minimum(record)
 
     def _eviction_event_subject(self, group: Group) -> str:
         """Return the leaf PodGroup under whose name the log has the eviction of a whole group tree."""

@@ -79,9 +79,9 @@ class PlannedJob(NamedTuple):
         return [] if self.entity is None else list(self.trial.state.pending_pods_of(self.entity))
 
 
-def plan_job_with_all_pods(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
-    """Return a cluster copy with all Pods of the job. `placings` has what Kueue adds to each role."""
-    return _JobPlanner(case, placings).plan() if placings else case.cached(_default_planned_job)
+def plan_job_with_all_pods(case: Case) -> PlannedJob:
+    """Return a cluster copy with all Pods of the job, as Kueue would admit them if it manages the job."""
+    return case.cached(_plan_job)
 
 
 def gpu_policy_job_subject(case: Case) -> str | None:
@@ -128,8 +128,7 @@ def kueue_node_selector(case: Case) -> set[tuple[str, str]]:
     }
 
 
-def _default_planned_job(case: Case) -> PlannedJob:
-    """Return a cluster copy with all Pods of the job, as Kueue would admit them if it manages the job."""
+def _plan_job(case: Case) -> PlannedJob:
     if is_finished_or_remote(case):
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
@@ -312,6 +311,8 @@ class _JobPlanner:
 
     def _needed_pod_count(self, number: int) -> int:
         """Return how many of the job's unbound Pods must get a node for it to start."""
+        if self._case.needs_one_pod:
+            return 1
         spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
         return max(number - spare, 1)
 
@@ -345,7 +346,7 @@ class _JobPlanner:
     def _group_update_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
         """Yield an update that gives the only group its Pods' priority, and a minimum that fits the job."""
         bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
-        if self._is_job and group.policy == "basic":
+        if self._is_job and (group.policy == "basic" or self._case.needs_one_pod):
             minimum = bound + self._needed_pod_count(number)
         elif self._is_job and group.foreign and self._job.wanted:
             minimum = min(minimum, self._job.wanted)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Finding, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
@@ -52,7 +52,7 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
     differ = by_count(len(pods), "differs from its template", "differ from their template")
     delete = kubectl("delete", "pod", *(each.name for each in pods), namespace=case.ref.namespace)
     remedy = Remedy(
-        kind="delete",
+        kind=Fix.DELETE,
         phrase=(
             "delete ",
             *names,

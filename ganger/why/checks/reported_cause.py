@@ -10,7 +10,7 @@ from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
@@ -131,8 +131,10 @@ def _reported_cause_finding(stage: Stage, summary: Phrase, clause: Phrase, step:
         status=Effect.BLOCKS,
         summary=summary,
         clauses=(clause,),
-        remedies=(Remedy(kind="readWarning", phrase=(step or "remove the cause that the message names",)),),
-        is_used_by_others=None,
+        remedies=(
+            Remedy(kind=Fix.READ_WARNING, phrase=(step or "remove the cause that the message names",)),
+        ),
+        is_unmodelled=True,
     )
 
 
@@ -158,7 +160,7 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
     uid = _workload_uid_by_name(case.state).get(name)
     if uid is None or not (said := case.kube_events_about(uid)):
         return waiting
-    ask = Remedy(kind="readWarning", phrase=("show Kueue's message to the administrator of the queue",))
+    ask = Remedy(kind=Fix.READ_WARNING, phrase=("show Kueue's message to the administrator of the queue",))
     clause = ("its Workload was not read, but Kueue gave a reason in an Event",)
     return replace(waiting, clauses=(waiting.clauses[0], clause), said=said[0], remedies=(ask,))
 

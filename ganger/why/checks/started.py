@@ -12,7 +12,7 @@ from ganger.domain import job_life as life
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
-from ganger.domain.job_life import count_missing_pods, min_pods_of_tree
+from ganger.domain.job_life import min_pods_of_tree
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import OperatorProgress
@@ -147,7 +147,7 @@ def _job_state_of_gang(
     needs = min_pods_of_tree(tree)
     done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]
     sizes = (Counter(pod.group for pod in (*pods, *done)) for pods in (bound, running))
-    return life.job_state_of(needs, *(needs - count_missing_pods(tree, each.__getitem__) for each in sizes))
+    return life.job_state_of(needs, *(needs - tree.count_missing_pods(each.__getitem__) for each in sizes))
 
 
 def is_obviously_running(case: Case) -> bool:

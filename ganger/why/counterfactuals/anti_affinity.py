@@ -1,6 +1,6 @@
 """The nodes from which the required anti-affinity of bound Pods bars a job."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
 import numpy as np
@@ -16,16 +16,16 @@ BarringTerms: TypeAlias = frozenset[PodTerm]
 
 
 class AntiAffinityIndex:
-    """The required anti-affinity terms of the bound Pods, except for the Pods whose keys are in `gone`."""
+    """The required anti-affinity terms of the bound Pods."""
 
-    def __init__(self, state: State, gone: Container[str] = ()) -> None:
+    def __init__(self, state: State) -> None:
         self._state = state
-        self.pods_by_term: dict[PodTerm, list[Pod]] = {}
+        self._pods_by_term: dict[PodTerm, list[Pod]] = {}
         for pod in state.pods.values() if state.has_affinity_terms else ():
-            if pod.spec.peer.terms and pod.node and not pod.terminal and pod.key not in gone:
+            if pod.spec.peer.terms and pod.node and not pod.terminal:
                 for term in pod.spec.peer.terms.anti_affinity:
-                    self.pods_by_term.setdefault(term, []).append(pod)
-        self._selected_labels = {each.key for term in self.pods_by_term for each in term.selector or ()}
+                    self._pods_by_term.setdefault(term, []).append(pod)
+        self._selected_labels = {each.key for term in self._pods_by_term for each in term.selector or ()}
         self._terms_by_peer: dict[Peer, BarringTerms] = {}
 
     def terms_barring_pod(self, pod: Pod) -> BarringTerms:
@@ -45,12 +45,12 @@ class AntiAffinityIndex:
     def _terms_selecting(
         self, namespace: str, labels: Iterable[tuple[str, str]], scheduler: str
     ) -> BarringTerms:
-        if not self.pods_by_term or not self._state.config.profile_of(scheduler).checks_pod_affinity:
+        if not self._pods_by_term or not self._state.config.profile_of(scheduler).checks_pod_affinity:
             return frozenset()
         selected = tuple(each for each in labels if each[0] in self._selected_labels)
         if (peer := Peer(namespace=namespace, labels=selected)) not in self._terms_by_peer:
             namespaces = self._state.nodes.pods_on_nodes.namespaces
-            terms = (term for term in self.pods_by_term if term_selects_peer(term, peer, namespaces))
+            terms = (term for term in self._pods_by_term if term_selects_peer(term, peer, namespaces))
             self._terms_by_peer[peer] = frozenset(terms)
         return self._terms_by_peer[peer]
 
@@ -60,6 +60,6 @@ class AntiAffinityIndex:
         barred = np.zeros(len(columns.facts), dtype=np.bool_)
         for term in terms:
             _, domains = columns.labels(term.topology_key)
-            rows = [columns.row[pod.node] for pod in self.pods_by_term[term] if pod.node in columns.row]
+            rows = [columns.row[pod.node] for pod in self._pods_by_term[term] if pod.node in columns.row]
             barred |= np.isin(domains, domains[rows]) & (domains >= 0)
         return barred

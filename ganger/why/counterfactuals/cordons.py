@@ -6,7 +6,7 @@ from functools import partial
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import (
     PREFER_NO_SCHEDULE,
@@ -94,7 +94,7 @@ def _nodes_to_reopen_for_gang(context: SearchContext, names: Sequence[str]) -> l
 
 def uncordon_remedy(names: Sequence[str]) -> Remedy:
     return Remedy(
-        kind="uncordon",
+        kind=Fix.UNCORDON,
         phrase=(f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {first_few(names)}",),
         edits=tuple(ChangeObject("Node", name, remove_cordon) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
@@ -150,7 +150,7 @@ def _repair_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
     taints = f"{by_count(len(faults), 'taint', 'taints')} {first_few(map(format_taint, faults))}"
     rest = f" ({taints})" if all(map(is_condition_taint, faults)) else f", then remove the {taints}"
     return Remedy(
-        kind="untaint",
+        kind=Fix.UNTAINT,
         phrase=(f"repair {by_count(len(names), 'node', 'nodes')} {first_few(names)}{rest}",),
         edits=tuple(
             ChangeObject("Node", name, lambda node: _remove_taints(node, _is_fault_taint)) for name in names
@@ -213,7 +213,7 @@ def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remed
     )
     every = ", ".join(map(format_taint, taints))
     words = f"add {by_count(len(taints), 'a toleration', 'tolerations')} for {every} to"
-    return remedy_naming_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
+    return remedy_naming_pods(Remedy(kind=Fix.TOLERATE, phrase=(words,), edits=edits, after=every), pods)
 
 
 def add_toleration(taint: Taint, spec: Manifest) -> None:

@@ -8,7 +8,7 @@ from itertools import islice
 import msgspec
 
 from ganger.domain.findings.edits import DeleteObject, Edit
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.deadlines import deadline_sort_key
@@ -264,5 +264,5 @@ def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) ->
 def deletion_remedy(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
     phrase = ("delete ", *join_first_few((ref,) for ref in others))
     return Remedy(
-        kind="delete", phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)
+        kind=Fix.DELETE, phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)
     )

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import count, islice
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
@@ -44,7 +44,7 @@ def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
     words = f"remove the scheduling {which} {first_few(gates)} from"
     edits = tuple(ChangeObject("Pod", pod.key, _remove_gates) for pod in gated)
     return remedy_naming_pods(
-        Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated
+        Remedy(kind=Fix.REMOVE_GATES, phrase=(words,), edits=edits, before=", ".join(gates)), gated
     )
 
 
@@ -67,7 +67,7 @@ def _create_group_remedy(context: SearchContext) -> Remedy | None:
     if manifest is None:
         return None
     return Remedy(
-        kind="create",
+        kind=Fix.CREATE,
         phrase=(f"create the missing {entity.kind} {entity.key}, for example with the basic policy",),
         edits=(PutObject(manifest),),
         subjects=(entity.name,),
@@ -114,7 +114,7 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
         pod["spec"]["schedulerName"] = scheduler
 
     return Remedy(
-        kind="agree",
+        kind=Fix.AGREE,
         phrase=(f"recreate {format_pod_names(foreign)} with schedulerName {scheduler}",),
         edits=(context.recreate_pods_edit(foreign, set_scheduler),),
         subjects=tuple(pod.subject for pod in foreign),
@@ -154,7 +154,7 @@ def _create_manifests_remedy(manifests: Sequence[Manifest]) -> Remedy:
     ]
     whose = list(dict.fromkeys(_format_pod_group_name(manifest) for manifest in pods))
     return Remedy(
-        kind="create",
+        kind=Fix.CREATE,
         phrase=(f"create {' with '.join(what)} for {first_few(whose)}",),
         edits=tuple(map(PutObject, manifests)),
         subjects=tuple(map(manifest_subject, manifests)),

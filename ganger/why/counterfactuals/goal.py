@@ -1,9 +1,10 @@
 """The goal of a change: when it counts as helpful."""
 
+from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.state.member_counts import MemberCounts
+from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 
@@ -38,17 +39,14 @@ class StartGoal(NamedTuple):
         return (
             group is not None
             and _count_bound_pods(state, group) > self.bound
-            and _tree_has_minimum(state, state.forest.tree(group))
+            and state.forest.tree(group).has_minimum(
+                partial(_count_bound_with_followers, state.member_counts())
+            )
         )
 
 
-def _tree_has_minimum(state: State, tree: Tree) -> bool:
-    """Return True if the group tree has its minimum bound; a leader's future followers count, too."""
-    if tree.group.kind == POD_GROUP:
-        lacks = state.gpu.vacancies.get(tree.group.subject)
-        followers = 0 if lacks is None else sum(each.node is None for each in lacks.expected)
-        return _count_bound_pods(state, tree.group) + followers >= tree.group.min_count
-    return sum(_tree_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
+def _count_bound_with_followers(counts: MemberCounts, leaf: str) -> int:
+    return counts.bound(leaf) + counts.placed_with_followers(leaf) - counts.placed(leaf)
 
 
 def _count_bound_pods(state: State, group: Group) -> int:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.edits import Manifest, PutObject
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
@@ -95,7 +95,7 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     if chosen.value == context.entity.priority:
         words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
     remedy = Remedy(
-        kind="raisePriority",
+        kind=Fix.RAISE_PRIORITY,
         phrase=(words,),
         edits=(*creation, recreated),
         subjects=(context.entity.name,),

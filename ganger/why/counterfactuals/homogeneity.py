@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from ganger.domain.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
@@ -55,7 +55,7 @@ def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) 
 
     recreated = (context.recreate_pods_edit(waiting, match_root),) if waiting else ()
     return Remedy(
-        kind="agree",
+        kind=Fix.AGREE,
         phrase=(", and ".join(parts),),
         edits=(*recreated, *(DeleteObject("Pod", pod.key) for pod in running)),
         subjects=tuple(pod.subject for pod in pods),
@@ -116,7 +116,7 @@ def _recreate_groups_remedies(context: SearchContext, root: Group, odd: list[Gro
     names = first_few(f"{group.kind} {group.key}" for group in odd)
     what = "the whole tree" if not leaves else "its Pods" if len(odd) == 1 else "their Pods"
     yield Remedy(
-        kind="agree",
+        kind=Fix.AGREE,
         phrase=(f"recreate {names} and {what} with {_describe_priority_class(context, root)}",),
         edits=(recreated,),
         subjects=tuple(group.subject for group in odd),
@@ -149,7 +149,7 @@ def _remedies_for_split_domains(context: SearchContext) -> Iterator[Remedy]:
             yield label_nodes_remedy({group.topology_key: home}, nodes)
         run, domain = by_count(len(apart), "runs", "run"), domain_noun(group.topology_key)
         yield Remedy(
-            kind="delete",
+            kind=Fix.DELETE,
             phrase=(f"delete {format_pod_names(apart)}, which {run} in another {domain} than the rest",),
             edits=tuple(DeleteObject("Pod", pod.key) for pod in apart),
             subjects=tuple(pod.subject for pod in apart),

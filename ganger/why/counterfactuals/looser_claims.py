@@ -9,6 +9,7 @@ from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts
 from ganger.domain.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.taints import (
     NO_EXECUTE,
@@ -42,7 +43,7 @@ class _EqualClaims(NamedTuple):
     def requests(self) -> list[RequestFacts]:
         return [request for alternatives in self.spec.requests for request in alternatives]
 
-    def recreate_remedy(self, kind: str, how: str, rewrite: Rewrite) -> Remedy:
+    def recreate_remedy(self, kind: RemedyKind, how: str, rewrite: Rewrite) -> Remedy:
         return Remedy(
             kind=kind,
             phrase=(f"recreate {first_few(map(' '.join, self.objects))} {how}{self.users_text}",),
@@ -117,7 +118,7 @@ def _template_user_edits_and_text(
 def _lower_device_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
     how = f"with {count_noun(count - by, 'device')} instead of {count} in request {request}"
     return claims.recreate_remedy(
-        "lowerRequest", how, _rewrite_for_device_request(request, lambda one: one.update(count=count - by))
+        Fix.LOWER_REQUEST, how, _rewrite_for_device_request(request, lambda one: one.update(count=count - by))
     )
 
 
@@ -128,19 +129,19 @@ def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterato
         ]:
             how = f"with a toleration of the taint {format_taint(taint)} in request {request.name}"
             yield claims.recreate_remedy(
-                "tolerate", how, _rewrite_for_device_request(request.name, partial(add_toleration, taint))
+                Fix.TOLERATE, how, _rewrite_for_device_request(request.name, partial(add_toleration, taint))
             )
         for text in request.selectors:
             how = f"without the selector `{' '.join(text.split())}` in request {request.name}"
             yield claims.recreate_remedy(
-                "dropConstraint",
+                Fix.DROP_CONSTRAINT,
                 how,
                 _rewrite_for_device_request(request.name, partial(_remove_selector, text)),
             )
     if claims.spec.constraints:
         how = f"without constraints on {first_few(one.attribute for one in claims.spec.constraints)}"
         yield claims.recreate_remedy(
-            "dropConstraint", how, lambda claim: _devices_spec(claim).pop("constraints", None)
+            Fix.DROP_CONSTRAINT, how, lambda claim: _devices_spec(claim).pop("constraints", None)
         )
 
 
@@ -195,7 +196,7 @@ def _delete_taint_rules_remedy(context: SearchContext, names: Sequence[str]) -> 
         else ""
     )
     return Remedy(
-        kind="untaintDevices",
+        kind=Fix.UNTAINT_DEVICES,
         phrase=(f"{first}delete {first_few(f'DeviceTaintRule {name}' for name in names)}",),
         edits=tuple(DeleteObject("DeviceTaintRule", name) for name in names),
         subjects=tuple(f"DeviceTaintRule/{name}" for name in names),

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
@@ -48,7 +48,7 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
                     what = f"{part}PodGroup {root.key}"
                 candidate = Remedy(
-                    kind="dropConstraint",
+                    kind=Fix.DROP_CONSTRAINT,
                     phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),
                     edits=(recreated,),
                     subjects=(group.subject,),
@@ -72,7 +72,7 @@ def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
         if pods:
             words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
             candidate = remedy_naming_pods(
-                Remedy(kind="dropConstraint", phrase=(words,), edits=edits, before=rule.name), pods
+                Remedy(kind=Fix.DROP_CONSTRAINT, phrase=(words,), edits=edits, before=rule.name), pods
             )
             yield candidate, (context.recreate_pods_edit(pods, leave_unchanged),)
 
@@ -160,9 +160,11 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     if not changes or any(equals_requirement(*each) in changes for each in context.imposed):
         return
     old, new = selector_text(tuple(changes)), selector_text(tuple(filter(None, changes.values())))
-    remedy = Remedy(kind="dropConstraint", phrase=(f"remove {old} from",), before=old)
+    remedy = Remedy(kind=Fix.DROP_CONSTRAINT, phrase=(f"remove {old} from",), before=old)
     if any(changes.values()):
-        remedy = Remedy(kind="correctValue", phrase=(f"replace {old} with {new} in",), before=old, after=new)
+        remedy = Remedy(
+            kind=Fix.CORRECT_VALUE, phrase=(f"replace {old} with {new} in",), before=old, after=new
+        )
     pods = [pod for pod in context.waiting_pods if pod.spec.shape in shapes]
     edits = (context.recreate_pods_edit(pods, partial(_replace_node_requirements, changes)),)
     if (proved := prover.prove(remedy_naming_pods(replace(remedy, edits=edits), pods))) is not None:

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from functools import partial
 
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
@@ -44,7 +44,7 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
     return Remedy(
-        kind="lowerMinimum",
+        kind=Fix.LOWER_MINIMUM,
         phrase=(f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",),
         edits=(edit,),
         subjects=(group.subject,),

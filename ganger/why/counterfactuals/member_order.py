@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.findings.edits import Configure
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import format_pod_names
 from ganger.domain.state.objects import COMPOSITE
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged
@@ -21,7 +21,7 @@ def search_siblings_lean_setting(context: SearchContext, prover: Prover) -> Iter
     document = dump_configuration(config)
     document["ganger"] = {**document["ganger"], "siblings": "lean"}
     candidate = Remedy(
-        kind="configure",
+        kind=Fix.CONFIGURE,
         phrase=("configure siblings: lean (each group gets its minimum before any group gets more)",),
         edits=(Configure(document),),
         subjects=("KubeSchedulerConfiguration",),
@@ -40,7 +40,7 @@ def search_member_reordering(context: SearchContext, prover: Prover) -> Iterator
     for shape in context.shapes[:_MAX_SHAPES]:
         pods = [pod for pod in context.waiting_pods if pod.spec.shape == shape]
         candidate = Remedy(
-            kind="reorder",
+            kind=Fix.REORDER,
             phrase=(f"recreate {format_pod_names(pods)}, to be tried after the others",),
             edits=(context.recreate_pods_edit(pods, leave_unchanged),),
             subjects=tuple(pod.subject for pod in pods),

@@ -10,7 +10,7 @@ from operator import add, or_
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
@@ -18,8 +18,7 @@ from ganger.domain.kube.resources import PODS, to_quantity
 from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.topology_counts import HOSTNAME
-from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
-from ganger.domain.state.asks import count_missing_pods
+from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
@@ -80,7 +79,7 @@ def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> 
     if inner is None:
         return
     state, root = context.state, context.groups[0]
-    pods = count_missing_pods(state, state.forest.tree(inner))
+    pods = state.count_missing_pods(inner)
     shortfall = RoomShortfall(state, context.pods_to_place, pods, inner.topology_key)
     by_outer_domain: dict[str | None, dict[str, list[str]]] = {}
     for model in sorted(models, key=shortfall.new_nodes_needed):
@@ -218,7 +217,7 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
     key, nodes = _smallest_topology_key(context), context.state.nodes
     sizes = Counter(filter(None, (nodes.facts(name).labels.get(key) for name in nodes.names())))
     return Remedy(
-        kind="addNodes",
+        kind=Fix.ADD_NODES,
         phrase=(f"add {_describe_new_nodes(context, numbers)}{where}",),
         edits=tuple(edits),
         subjects=tuple(f"Node/{model}" for model in numbers),
@@ -231,7 +230,7 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
 
 def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
     """Return the allocatable amounts of `model` less the requests of its DaemonSet Pods, by resource."""
-    pods = (pod for pod in context.pods_by_node.get(model, ()) if not is_expected_to_end(pod))
+    pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(context.state, pod))
     taken = Counter[str]()
     for pod in (each for each in pods if is_daemon_set(context.workload_of(each))):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
@@ -329,7 +328,7 @@ def _search_new_node_kind(
             for name in names
         )
         return Remedy(
-            kind="addNodes",
+            kind=Fix.ADD_NODES,
             phrase=(f"add {_format_node_count(number)}{words}",),
             edits=tuple(map(PutObject, nodes)),
             subjects=(f"Node/{names[0]}",),

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.counterfactuals.cordons import search_fewest_nodes
@@ -88,7 +88,7 @@ def label_nodes_remedy(labels: Mapping[str, str], names: Sequence[str]) -> Remed
         node["metadata"]["labels"] = {**(node["metadata"].get("labels") or {}), **labels}
 
     return Remedy(
-        kind="labelNodes",
+        kind=Fix.LABEL_NODES,
         phrase=(f"label {by_count(len(names), 'node', 'nodes')} {first_few(names)} {written}",),
         edits=tuple(ChangeObject("Node", name, add_labels) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),

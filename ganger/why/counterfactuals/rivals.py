@@ -86,7 +86,7 @@ class Rivalry:
         self._topology_key = None if root is None else root.topology_key
         self._needed = len(self._pods)
         if root is not None and root.kind == POD_GROUP:
-            self._needed = max(root.min_count - len(state.members_of(root.key).bound), 1)
+            self._needed = max(state.count_missing_pods(root), 1)
         self._usage = state.nodes.usage_for_cycle(state.profile_for(self._pods))
         self._capacity = CapacityBound(state)
 

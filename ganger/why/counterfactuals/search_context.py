@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import join_phrases
+from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
-from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -73,11 +73,7 @@ class SearchContext:
 
     def _shortfall_in(self, state: State) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
-        needed = (
-            len(self.waiting_pods)
-            if root is None
-            else count_missing_pods(self.state, self.state.forest.tree(root))
-        )
+        needed = len(self.waiting_pods) if root is None else self.state.count_missing_pods(root)
         return RoomShortfall(state, self.pods_to_place, needed, None if root is None else root.topology_key)
 
     @cached_property
@@ -165,7 +161,7 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
         return parts[0]
     has_commands = all(part.commands for part in parts)
     return Remedy(
-        kind="+".join(part.kind for part in parts),
+        kind=RemedyKind.combined(part.kind for part in parts),
         phrase=join_phrases((part.phrase for part in parts), ", and "),
         edits=tuple(edit for part in parts for edit in part.edits),
         subjects=tuple(subject for part in parts for subject in part.subjects),

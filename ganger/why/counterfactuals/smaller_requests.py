@@ -11,7 +11,7 @@ from functools import partial
 
 from ganger.domain.creation.containers import containers_of, declared_requests_or_limits, to_base_units
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.resources import (
     CPU,
     EPHEMERAL_STORAGE,
@@ -98,7 +98,7 @@ def _lower_request_remedy(
         change for spec in specs for change in _describe_lowered_requests(spec, resource, ceiling)
     )
     remedy = Remedy(
-        kind="lowerRequest",
+        kind=Fix.LOWER_REQUEST,
         phrase=(f"lower the request for {resource} {' and '.join(changes)} in",),
         edits=(
             context.recreate_pods_edit(pods, lambda pod: _cap_pod_requests(pod["spec"], resource, ceiling)),

@@ -141,7 +141,7 @@ def below_minimum_note(state: State, group: Group) -> str:
     """Return a note like `, 2 fewer than its minimum of 4`; empty if enough members are bound."""
     if group.kind != POD_GROUP:
         return ""
-    lacking = group.min_count - len(state.members_of(group.key).bound)
+    lacking = state.count_missing_pods(group)
     return f", {lacking} fewer than its minimum of {group.min_count}" if lacking > 0 else ""
 
 

@@ -87,7 +87,7 @@ def _pods_for_minimum(state: State, group: Group, pod: Pod, chain: Sequence[Grou
             for each in _pods_for_minimum(state, child, pod, chain)
         ]
     waiting = sorted(_pending_pods_below(state, group), key=lambda each: each is not pod)
-    missing = group.min_count - len(state.members_of(group.key).bound)
+    missing = state.count_missing_pods(group)
     if missing <= 0:
         return waiting if group in chain else []
     return waiting[:missing]

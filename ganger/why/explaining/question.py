@@ -19,7 +19,6 @@ from ganger.domain.describing.next_try import (
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import PodEvicted
-from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.pre_bind import bind_deadline_of, find_binding_blocker
 from ganger.domain.state.queue import Entity, LastOutcome
@@ -114,9 +113,7 @@ def _count_assumed_members(state: State, group: Group) -> int:
         return len(pods)
     children = state.forest.tree(group).children
     return sum(
-        has_minimum_on_nodes(state, child)
-        for child in children
-        if members_awaiting_binding(state, child.group)
+        state.has_minimum(child.group) for child in children if members_awaiting_binding(state, child.group)
     )
 
 
@@ -132,16 +129,7 @@ def _created_and_scheduled_counts(state: State, group: Group) -> tuple[int, int]
         members = state.members_of(group.key)
         return members.created_count, len(members.bound)
     children = state.forest.tree(group).children
-    return len(children), sum(has_minimum_on_nodes(state, child) for child in children)
-
-
-def has_minimum_on_nodes(state: State, tree: Tree) -> bool:
-    """Whether a group has its minimum on nodes. For a composite, enough of its groups must have started."""
-    if tree.group.kind == POD_GROUP:
-        started = len(state.members_of(tree.group.key).bound)
-    else:
-        started = sum(has_minimum_on_nodes(state, child) for child in tree.children)
-    return started >= tree.group.min_count
+    return len(children), sum(state.has_minimum(child.group) for child in children)
 
 
 def group_verdict(

@@ -6,16 +6,16 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.blocking_jobs import stalled_jobs_among
 from ganger.why.checks.common.program_logs import read_stage_logs_remedy, time_without_progress_us
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started
+from ganger.why.outlook.stalled_in_the_way import why_job_never_ends
 
 _AWAIT_PROGRAM: Final = (
     Code.CONTROLLER_WAITS,
@@ -95,9 +95,11 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
     if main.status is not Effect.WAITS or main.code not in _AWAIT_PROGRAM:
         return
     if owners := _jobs_owning_awaited_lock(case, main):
-        stalled = stalled_jobs_among(case, [ref for (ref,) in owners])
+        stalled = {ref: found for (ref,) in owners if (found := why_job_never_ends(case, ref))}
         if going := [each for each in owners if each[0] not in stalled]:
-            yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *join_first_few(going)))
+            yield Remedy(
+                kind=Fix.WAIT, phrase=("wait until the lock is released by ", *join_first_few(going))
+            )
         for each in stalled.values():
             if each.inquiry is not None:
                 yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
@@ -93,13 +93,14 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
         pod = next(each for each in probe[0] if isinstance(each, Ref))
         when = remedy_prefix_unless_stalled(case, finding.said, "if it goes on failing, ")
         phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
-        return Remedy(kind="fixProbe", phrase=phrase, commands=(kubectl_logs_command(pod),))
+        return Remedy(kind=Fix.FIX_PROBE, phrase=phrase, commands=(kubectl_logs_command(pod),))
     if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
-        return Remedy(kind="nextStep", phrase=(_AWAIT_RESERVATION,))
+        return Remedy(kind=Fix.NEXT_STEP, phrase=(_AWAIT_RESERVATION,))
     when = remedy_prefix_unless_stalled(case, finding.said) if finding.status is Effect.WAITS else ""
     if text := STEPS.get(finding.code):
         return Remedy(
-            kind="nextStep", phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,)
+            kind=Fix.NEXT_STEP,
+            phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,),
         )
     if stage := _OTHER_STAGE_ACTS.get(finding.code):
         return check_program_runs_remedy(case, component_for_stage(case, stage), when)
@@ -119,14 +120,14 @@ def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
         text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
         return _read_logs_or_events_step(case, doubt)
-    return Remedy(kind="nextStep", phrase=(text,))
+    return Remedy(kind=Fix.NEXT_STEP, phrase=(text,))
 
 
 def _read_logs_or_events_step(case: Case, finding: Finding, when: str = "") -> Remedy:
     if (text := _WITHOUT_LOG.get(finding.stage)) is None:
         step = read_stage_logs_remedy(case, finding, when)
-        return step if step.subjects else replace(step, kind="nextStep")
-    return Remedy(kind="nextStep", phrase=(when, text), commands=_kubectl_describe_commands(case, finding))
+        return step if step.subjects else replace(step, kind=Fix.NEXT_STEP)
+    return Remedy(kind=Fix.NEXT_STEP, phrase=(when, text), commands=_kubectl_describe_commands(case, finding))
 
 
 def _kubectl_describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:

@@ -3,7 +3,7 @@
 from collections import Counter
 from itertools import islice
 
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
@@ -21,8 +21,8 @@ def advice_for_max_pods(case: Case, finding: Finding) -> list[Remedy]:
         return []
     more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"
     free = "free Pod slots: remove Pods that are not needed; Pods that have ended use no slot"
-    raising = Remedy(kind="raiseMaxPods", phrase=(more,))
-    return [raising] if finding.never else [raising, Remedy(kind="delete", phrase=(free,))]
+    raising = Remedy(kind=Fix.RAISE_MAX_PODS, phrase=(more,))
+    return [raising] if finding.never else [raising, Remedy(kind=Fix.DELETE, phrase=(free,))]
 
 
 def _lacks_pod_slots(case: Case) -> bool:

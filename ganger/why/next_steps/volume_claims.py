@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from typing import Any
 
 from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
@@ -113,4 +113,4 @@ def _read_manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
 
 
 def _fix_volume_remedy(*phrase: str | Ref, command: str = "") -> Remedy:
-    return Remedy(kind="fixVolume", phrase=phrase, commands=(command,) if command else ())
+    return Remedy(kind=Fix.FIX_VOLUME, phrase=phrase, commands=(command,) if command else ())

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy, Stage
+from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.more_nodes import search_more_nodes
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -57,5 +58,5 @@ def _complete_remedy_with_nodes(
 def _merge_remedies(parts: Sequence[Remedy]) -> Remedy:
     """Combine remedies into one. Quota commands are retained, although adding nodes has no command."""
     commands = tuple(command for each in parts for command in each.commands)
-    kind = "+".join(dict.fromkeys(each.kind for each in parts))
+    kind = RemedyKind.combined(dict.fromkeys(each.kind for each in parts))
     return replace(combine_remedies(*parts), kind=kind, commands=commands)

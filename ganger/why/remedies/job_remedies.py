@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ganger.domain.creation.containers import containers_of
 from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -25,7 +25,6 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import (
-    LOWER_MINIMUM,
     can_lower_group_minimum,
     delete_jobs_remedy,
     fewer_pods_remedy,
@@ -35,7 +34,6 @@ from ganger.why.case.job_edits import (
     template_edits,
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
-from ganger.why.checks.awaited.ending_jobs import can_bind_pods_one_by_one
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.search_context import combine_remedies
@@ -53,7 +51,7 @@ def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None
     whole = replace(combine_remedies(*distinct.values()), evicts=change.evicts)
     if any(each.kind == "resubmit" for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
-    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or can_bind_pods_one_by_one(case))
+    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or not case.job.needs_room_for_all)
     return with_victims_clause(case, whole, are_examples=is_one_by_one)
 
 
@@ -101,11 +99,11 @@ class _RemedyTranslator:
         if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
             return of_job
         if (
-            change.kind == LOWER_MINIMUM
+            change.kind == Fix.LOWER_MINIMUM
             and (in_label := lower_minimum_at_source_remedy(self._case, change)) is not None
         ):
             return in_label
-        if change.kind == LOWER_MINIMUM and not can_lower_group_minimum(self._case, change.subjects[0]):
+        if change.kind == Fix.LOWER_MINIMUM and not can_lower_group_minimum(self._case, change.subjects[0]):
             fewer = fewer_pods_remedy(self._case, by=int(change.before or 0) - int(change.after or 0))
             return fewer or lower_job_minimum_remedy(self._case, change)
         if self._edits_uncreated_object(change):
@@ -173,7 +171,7 @@ class _RemedyTranslator:
                     how = f" again, if its Pods have their {change.before} from an earlier template"
                     if any(role.domains for role in roles):
                         how = " again, without the annotation exclusive-topology"
-                    return Remedy(kind="resubmit", phrase=("submit ", ref, how), subjects=(ref.subject,))
+                    return Remedy(kind=Fix.RESUBMIT, phrase=("submit ", ref, how), subjects=(ref.subject,))
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
@@ -229,7 +227,7 @@ def _edited_object_keys(edit: Edit) -> Iterator[str]:
 
 def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
     """Move a change of a Job's PodGroup to the Job or its Workload; None for any other change."""
-    if change.kind not in (LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
+    if change.kind not in (Fix.LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
         return None
     if (source := _job_or_workload_of_group(case, change.subjects[0])) is None:
         return None
@@ -238,12 +236,12 @@ def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
     if any(part.ref == ref and part.facts for part in case.job.parts):
         rewrite = (
             partial(_set_job_min_count, size)
-            if change.kind == LOWER_MINIMUM
+            if change.kind == Fix.LOWER_MINIMUM
             else _drop_job_topology_constraint
         )
         edits = (*edits, ChangeObject(_JOB.name, ref.key, rewrite))
     change = replace(change, subjects=(ref.subject,), edits=edits)
-    if change.kind != LOWER_MINIMUM:
+    if change.kind != Fix.LOWER_MINIMUM:
         words = (f"remove the topology constraint ({change.before}) from ", *where, ", and submit it again")
         return replace(change, phrase=words)
     change = replace(change, phrase=("lower minCount of ", *where, f" from {change.before} to {size}"))

@@ -1,25 +1,22 @@
 """The search for remedies at the scheduling stage: for a job with all its Pods, or for a Pod or a group."""
 
 from collections.abc import Callable, Collection, Sequence
-from functools import cached_property, partial
+from functools import partial
 from typing import Any, Final
 
-from msgspec.structs import replace
-
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import DeleteObject, Edit
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.read_kinds.published_policy import published_policy
+from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
-from ganger.why.checks.awaited.ending_jobs import bound_pods_that_will_end, job_will_end, running_job_of
+from ganger.why.checks.awaited.ending_jobs import job_will_end, running_job_of
 from ganger.why.checks.common.free_room import remedy_kinds_for_oversized_job
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -83,54 +80,14 @@ class JobSearch:
         """
         return self._search_changes_on_trial(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
 
-    def find_changes_after_jobs_end(self) -> HelpfulChanges:
-        """Return the changes with which the job starts once the running jobs have ended."""
-        trial = self._trial_after_jobs_end
-        return HelpfulChanges() if trial is self._trial else self._search_changes_on_trial(trial, REPAIRS)
+    def find_repairs_on(self, later: Case) -> HelpfulChanges:
+        """Return the changes with which the job starts in `later`, where the other jobs have ended."""
+        trial = plan_job_with_all_pods(later).trial
+        return self._search_changes_on_trial(trial, REPAIRS)
 
     def shrinking_remedy_kinds(self) -> frozenset[str]:
         """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
         return remedy_kinds_for_oversized_job(self.plan.trial.state, self.plan.pods, self._case.job)
-
-    def never_gets_nodes(self) -> bool:
-        """Return True if the job stays unschedulable even after every job that can end has ended."""
-        trial, entity = self._trial_after_jobs_end, self.plan.entity
-        if entity is None or entity.gate is not None:
-            return False
-        attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
-        return attempt.outcome == "unschedulable" and not attempt.victims
-
-    @cached_property
-    def _trial_after_jobs_end(self) -> Trial:
-        """Return a cluster copy without the jobs that can end, and without other jobs' reservations."""
-        state, entity = self._trial.state, self.plan.entity
-        own_keys = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
-        pods = [
-            pod for pod in self._case.cached_for_all_jobs(bound_pods_that_will_end) if pod.key in state.pods
-        ]
-        for other in state.queue.entities.values():
-            if other.name in state.gpu.holds or (
-                state.nominated and any(p.nominated for p in state.pending_pods_of(other))
-            ):
-                pods += state.pending_pods_of(other)
-        pods = [
-            pod
-            for pod in pods
-            if pod.key not in own_keys
-            and (pod.deletion or not entity or state.entity_name(pod) != entity.name)
-        ]
-        if not pods:
-            return self._trial
-        trial = self._trial.fork()
-        trial.apply_events(
-            PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods
-        )
-        others = (name for name in trial.state.gpu.vacancies if entity and name != entity.name)
-        short = [name.split("/", 1) for name in others if trial.state.group_of(name) is not None]
-        trial.edit(
-            [DeleteObject(kind, key) for kind, key in short if not trial.state.bound_pods_below(kind, key)]
-        )
-        return trial
 
     def _search_changes_on_trial(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
         return search_changes_on(
@@ -231,7 +188,9 @@ def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) 
         return None
     if trial.fork().run(goal, budget) is not None:
         return None
-    return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
+    return Remedy(
+        kind=Fix.PREEMPT_OTHERS, phrase=("run ganger schedule with --preempt-others",), evicts=evicted
+    )
 
 
 def _fork_with_published_policy(original: Trial, goal: Entity) -> Trial:
@@ -240,13 +199,9 @@ def _fork_with_published_policy(original: Trial, goal: Entity) -> Trial:
     Without the store of `ganger schedule`, holds are recomputed from the settings published on its Lease.
     """
     state, pod = original.state, next(original.state.pending_pods_of(goal), None)
-    published = published_policy(state, pod.spec.scheduler) if pod and state.is_observe_only else None
-    if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
+    if pod is None or not published_policy_events(state, pod.spec.scheduler):
         return original.fork()
-    config = replace(state.config, gpu=policy, retry="onChange")
-    trial = original.fork().apply_events(
-        [*state.observed.scheduler_change_events((pod.spec.scheduler,)), config]
-    )
+    trial = original.with_published_policy(pod.spec.scheduler)
     if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
         return original.fork()  # ganger schedule groups or gates these Pods in another way
     ready = (each for each in trial.state.queue.entities.values() if each.gate is None)

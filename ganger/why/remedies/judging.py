@@ -1,22 +1,19 @@
 """Tests one remedy for its job alone: makes its edits on a copy, and runs the checks of all stages there."""
 
+import dataclasses
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import BEHIND_CODES, Code
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import is_asked_about_whole_job, plan_job_with_all_pods
-from ganger.why.checks.awaited.ending_jobs import (
-    cause_that_outlasts_other_jobs,
-    fits_when_jobs_end,
-    waits_only_for_other_jobs,
-)
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left, prospect_of
 from ganger.why.trial.setbacks import relies_on_node_recovery
 from ganger.why.trial.trial import budget_interrupts_cel
 
@@ -24,32 +21,35 @@ _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the cap
 
 
 def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
-    """Test `remedy` on a copy of the cluster, and return it with the result. Raises `BudgetExhausted`.
-
-    If `remedy.then_waits` is set, a search has shown that the job fits once the running jobs have ended.
-    """
+    """Test `remedy` on a copy of the cluster, and return it with the result. Raises `BudgetExhausted`."""
     budget.spend()
     with budget_interrupts_cel(budget):
         if (after := case.after_edits(remedy.edits)) is None:
             return replace(remedy, then_waits=False)
-        left = remaining_findings(after, findings)
+        left = remaining_findings(after, findings, case)
         remedy = _unprove_if_needs_recovery(
             _with_kueue_victims(with_test_result(remedy, left), case, after), case, after
         )
-        only_lacks_room = all(each.lacks_what_others_use for each in left if each.needs_change)
-        if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == WAIT_FOR_JOBS:
+        only_lacks_room = all(each.is_contention for each in left if each.needs_change)
+        if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == Fix.WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
-        is_repair = remedy.then_waits or (
-            waiting_cannot_help(case, findings) and fits_when_jobs_end(after) is not False
+        is_repair = prospect_of(case, findings).needs_repair and _starts_after_other_jobs(
+            case, findings, remedy
         )
         return replace(remedy, then_waits=is_repair)
 
 
-def waiting_cannot_help(case: Case, findings: Sequence[Finding]) -> bool:
-    """Return True if the job would stay blocked even after the other jobs have ended."""
-    if not waits_only_for_other_jobs(findings):
-        return findings[0].needs_change and findings[0].is_used_by_others is False
-    return cause_that_outlasts_other_jobs(findings) is not None or case.cached(fits_when_jobs_end) is False
+def _starts_after_other_jobs(case: Case, findings: Sequence[Finding], remedy: Remedy) -> bool:
+    later = case_after_other_jobs(case, findings).after_edits(remedy.edits)
+    return later is not None and not any(
+        each.needs_change for each in remaining_findings(later, findings, case)
+    )
+
+
+def case_after_other_jobs(case: Case, findings: Sequence[Finding]) -> Case:
+    """Return the job's Case on the copy on which all jobs have ended that are known to end."""
+    later = ends_of_other_jobs(case, findings[0]).last_copy_with(case.ref).case_of(case)
+    return dataclasses.replace(later, level=case.level, tests_next_pod=case.tests_next_pod)
 
 
 def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
@@ -68,28 +68,32 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
         return replace(with_test_result(remedy, others), remains=())
-    left = remaining_findings(after, findings)
+    left = remaining_findings(after, findings, case)
     if remedy.evicts:  # no check waits for the victims to end
         left = [each for each in left if each.stage is not Stage.SCHEDULING]
     return with_test_result(remedy, left)
 
 
-def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
-    """Return the findings left on an edited cluster copy, ignoring Pods that are about to be created.
+def with_note_on_other_pods(case: Case, remedy: Remedy) -> Remedy:
+    """Say so if a remedy was tested for the next Pod of a plain Job, and is not enough for all its Pods."""
+    if not (case.tests_next_pod and remedy.proved and remedy.edits):
+        return remedy
+    after = dataclasses.replace(case, tests_next_pod=False, level=0).after_edits(remedy.edits)
+    if after is None or not any(each.needs_change for each in findings_of(after)):
+        return remedy
+    return replace(remedy, phrase=(*remedy.phrase, ", which starts some of its Pods"))
 
-    A copy creates all Pods of a changed template at once, but a real operator does not, so an earlier
-    circular-wait finding is carried over. A job ahead in the queue counts only if it was the sole cause or
-    can never start.
+
+def remaining_findings(after: Case, before: Sequence[Finding], case: Case) -> list[Finding]:
+    """Return the findings left on an edited copy of `case`.
+
+    A job ahead in the queue counts only if it was the sole cause, or can never start.
     """
-    left = findings_of(after)
-    causes = [each for each in before if each.needs_change]
-    if any(each.code not in BEHIND_CODES for each in causes) and all(
-        each.is_used_by_others for each in causes if each.code in BEHIND_CODES
-    ):
-        left = [each for each in left if each.code not in BEHIND_CODES]
-    if after.job.missing:
-        return [each for each in left if each.code != Code.SCHEDULING_MINIMUM]
-    return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
+    left = findings_left(after, before)
+    is_sole_cause = all(each.code in BEHIND_CODES for each in before if each.needs_change)
+    if is_sole_cause or prospect_of(case, before).blocker is not None:
+        return left
+    return [each for each in left if each.code not in BEHIND_CODES]
 
 
 def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
@@ -100,12 +104,9 @@ def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     """
     blocking = [each for each in left if each.needs_change or each.code == Code.SCHEDULING_PREEMPTION_PAUSED]
     remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
-    return replace(remedy, proved=not (blocking or any(map(is_placement_unknown, left))), remains=remains)
-
-
-def is_placement_unknown(finding: Finding) -> bool:
-    is_unknown = finding.status is Effect.UNKNOWN and not finding.is_about_unread
-    return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == Code.QUEUE_NOT_JUDGED)
+    return replace(
+        remedy, proved=not (blocking or any(each.leaves_placement_open for each in left)), remains=remains
+    )
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:
@@ -126,7 +127,7 @@ def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
     if (queued := queued_workload(after)) is None:
         return remedy
     keys = [each.workload for each in queued.admission.victims]
-    if remedy.proved and remedy.kind != WAIT_FOR_JOBS and (before := queued_workload(case)) is not None:
+    if remedy.proved and remedy.kind != Fix.WAIT_FOR_JOBS and (before := queued_workload(case)) is not None:
         evicted = (
             each
             for each in queued.predictions_for_all_workloads.evicted

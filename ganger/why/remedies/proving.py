@@ -3,6 +3,7 @@
 Each remedy is found and tested for the job alone. Then it gets its side effects, and its rivals.
 """
 
+import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, NamedTuple, Protocol
@@ -12,10 +13,9 @@ from msgspec.structs import replace
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, QUOTA_CODES, Code
 from ganger.domain.findings.finding import (
-    WAIT_FOR_JOBS,
-    WAIT_FOR_RETRY,
     Effect,
     Finding,
+    Fix,
     Remedy,
     Stage,
 )
@@ -24,14 +24,16 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.ending_jobs import (
-    WaitOutcome,
-    can_run_pods_sequentially,
-    waits_only_for_other_jobs,
-)
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
-from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy, waiting_cannot_help
+from ganger.why.outlook.later_copies import users_of_nodes
+from ganger.why.outlook.prospect import prospect_of
+from ganger.why.remedies.judging import (
+    case_after_other_jobs,
+    verify_against_other_stages,
+    verify_remedy,
+    with_note_on_other_pods,
+)
 from ganger.why.remedies.side_effects import with_side_effects
 
 _NOT_FIXED_BY_ROOM: Final = (
@@ -57,7 +59,6 @@ class RemedyResults(NamedTuple):
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
     failures: tuple[str, ...] = ()
-    waiting: WaitOutcome = WaitOutcome.NOT_TESTED
     fitting: frozenset[str] = frozenset()
 
     @property
@@ -73,14 +74,22 @@ class RemedyCache(Protocol):
 
 
 def with_remedies(
-    case: Case, findings: Sequence[Finding], budget: SearchBudget | RemedyCache | None
+    case: Case,
+    findings: Sequence[Finding],
+    budget: SearchBudget | RemedyCache | None,
+    *,
+    all_pods: bool = False,
 ) -> RemedyResults:
     """Return the findings with remedies searched and tested; without a `budget`, return them untested.
 
     A remedy counts as proved only if nothing blocks the job afterwards. Otherwise it names what still blocks.
+    If Pods of a plain Job wait for nodes, it must start the next one, or with `all_pods` all of them.
     """
     if budget is None or not case.level:
         return RemedyResults(list(findings), fitting=_remedy_kinds_to_fit_quota(findings))
+    is_at_scheduler = bool(findings) and findings[0].stage is Stage.SCHEDULING and len(case.job.pending) > 1
+    if is_at_scheduler and not all_pods and case.job.pods_need_each_other is None:
+        case = dataclasses.replace(case, tests_next_pod=True)
     try:
         if isinstance(budget, SearchBudget):
             budget.scale_to_cluster(case.state)
@@ -96,7 +105,6 @@ class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
         self._not_tried: dict[str, None] = {}
-        self._waiting = WaitOutcome.NOT_TESTED
         self._fitting = _remedy_kinds_to_fit_quota(findings)
 
     def run(self) -> RemedyResults:
@@ -130,9 +138,7 @@ class _RemedyTests:
             f"the search for {name} failed with {error}, which is a fault of ganger"
             for name, error in self._budget.failures.items()
         )
-        return RemedyResults(
-            findings, tuple(self._not_tried), "", tuple(failures), self._waiting, self._fitting
-        )
+        return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._fitting)
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:
@@ -146,18 +152,20 @@ class _RemedyTests:
     def _with_wait_remedy(self) -> list[Finding]:
         """Return the findings with their separate "wait for jobs" remedies replaced by a single one."""
         case, findings = self._case, self._findings
-        if findings and waiting_cannot_help(case, findings):
+        if not findings:
+            return findings
+        if (prospect := prospect_of(case, findings)).needs_repair:
             return [each.without_wait_remedy() for each in findings]
-        if waits_only_for_other_jobs(findings) and not self._waits_for_stuck_member():
+        if prospect.is_tested and not self._waits_for_stuck_member():
             from ganger.why.remedies.waiting import search_wait_remedy
 
             with self._skip_search_on_failure("jobs to wait for"):
-                self._waiting, wait = search_wait_remedy(case, findings, self._budget)
+                wait = search_wait_remedy(case, findings, self._budget)
                 main, *others = (
                     replace(
                         each,
                         remedies=tuple(
-                            one for one in each.remedies if one.kind != WAIT_FOR_JOBS or not one.edits
+                            one for one in each.remedies if one.kind != Fix.WAIT_FOR_JOBS or not one.edits
                         ),
                     )
                     for each in findings
@@ -202,16 +210,16 @@ class _RemedyTests:
                     continue
                 if (
                     found.edits
-                    and (found.proved or found.kind == WAIT_FOR_JOBS)
+                    and (found.proved or found.kind == Fix.WAIT_FOR_JOBS)
                     and case.cached(_may_other_jobs_wait)
                 ):
                     from ganger.why.remedies.rival_jobs import check_against_rivals
 
                     found = check_against_rivals(case, self._findings[0], found)
-                yield found
+                yield with_note_on_other_pods(case, found)
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
-        if not remedy.proved and (remedy.edits or remedy.kind == WAIT_FOR_RETRY):
+        if not remedy.proved and (remedy.edits or remedy.kind == Fix.WAIT_FOR_RETRY):
             with self._skip_search_on_failure("tests of the other changes"):
                 return verify_remedy(self._case, self._findings, remedy, self._budget)
         return remedy
@@ -231,13 +239,11 @@ class _RemedyTests:
         with self._skip_search_on_failure("--preempt-others"):
             if (flag := search.preempt_others_remedy()) is not None:
                 yield verify_against_other_stages(case, self._findings, flag)
-        is_hopeless = self._waiting is WaitOutcome.IN_VAIN or waiting_cannot_help(case, self._findings)
-        is_hopeless = is_hopeless or (
-            self._waiting is WaitOutcome.UNKNOWN and can_run_pods_sequentially(case)
-        )
-        if is_hopeless:
+        repairs = None
+        if prospect_of(case, self._findings).needs_repair:
             self._fitting |= search.shrinking_remedy_kinds()
-        repairs = search.find_changes_after_jobs_end() if is_hopeless else None
+            if users_of_nodes(case).ending:
+                repairs = search.find_repairs_on(case_after_other_jobs(case, self._findings))
         now = search.find_changes(has_repairs=bool(repairs and repairs.changes))
         self._not_tried |= dict.fromkeys(now.not_tried)
         later = {each.kind: each for each in (repairs.changes if repairs else ())}
@@ -249,7 +255,7 @@ class _RemedyTests:
                 yield verify_against_other_stages(case, self._findings, remedy)
         for tried in later.values():
             if not tried.evicts and (remedy := to_job_remedy(case, search.plan, tried)) is not None:
-                yield self._verify_if_needed(replace(remedy, then_waits=True))
+                yield self._verify_if_needed(remedy)
         smaller = shrink_to_bound_pods_remedy(case, search.plan)
         if smaller is not None and all(each.kind != smaller.kind for each in (*now.changes, *later.values())):
             yield from (each for each in (self._verify_if_needed(smaller),) if each.proved)
@@ -273,7 +279,7 @@ def _remedy_kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
 
 def _lacks_quota_or_nodes(finding: Finding) -> bool:
     """Whether the job lacks quota, or is about to get quota and would then lack nodes."""
-    if any(each.kind == WAIT_FOR_RETRY and each.remains for each in finding.remedies):
+    if any(each.kind == Fix.WAIT_FOR_RETRY and each.remains for each in finding.remedies):
         return True
     return finding.code in BEFORE_NODES_CODES and finding.needs_change
 

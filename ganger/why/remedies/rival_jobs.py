@@ -13,9 +13,10 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
-from ganger.domain.findings.harm import Harm, harm_of
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.harm import harm_of
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.remedy_kinds import Fix, Harm
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
 from ganger.domain.log.events import PodDeleted
@@ -28,19 +29,19 @@ from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
-from ganger.why.checks.competing_jobs import (
+from ganger.why.counterfactuals.rivals import (
+    Rivalry,
+    needs_only_resources,
+    single_pods_demand,
+    waiting_rivals,
+)
+from ganger.why.outlook.competing_jobs import (
     CompetingJobs,
     competing_jobs_for,
     competitors_in_gang_queue,
     job_of_pod_or_entity,
     job_of_queried_object,
     scheduling_order_key,
-)
-from ganger.why.counterfactuals.rivals import (
-    Rivalry,
-    needs_only_resources,
-    single_pods_demand,
-    waiting_rivals,
 )
 from ganger.why.trial.admitted_gangs import resolve_pod_priority
 
@@ -95,7 +96,7 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         return _with_rival_caveat(remedy, queued.ahead, (), "room")
     return (
         remedy
-        if remedy.kind == WAIT_FOR_JOBS
+        if remedy.kind == Fix.WAIT_FOR_JOBS
         else replace(remedy, gains=_jobs_also_helped(case, plan, rivals))
     )
 

@@ -18,8 +18,8 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
-from ganger.why.checks.competing_jobs import job_of_queried_object
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
+from ganger.why.outlook.competing_jobs import job_of_queried_object
 from ganger.why.trial.setbacks import is_termination_overdue
 
 

@@ -12,70 +12,45 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import BEHIND_CODES
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.blocking_jobs import wait_for_jobs_remedy
-from ganger.why.checks.awaited.ending_jobs import (
-    WaitOutcome,
-    bound_pods_that_will_end,
-    can_bind_pods_one_by_one,
-    can_run_pods_sequentially,
-    fits_flavor_nodes_when_jobs_end,
-    fits_when_jobs_end,
-    job_will_end,
-    running_job_of,
-)
+from ganger.why.checks.awaited.quota_users import wait_for_jobs_remedy
 from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.outlook.later_copies import users_of_nodes
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
 from ganger.why.trial.setbacks import is_termination_overdue
 
 _OWN_PODS: Final = "wait until its own terminating Pods have ended"
-_IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as running Pods end"
+_IN_TURN: Final = "wait: its Pods can run in turn, as those that run now end"
 
 
-def search_wait_remedy(
-    case: Case, findings: Sequence[Finding], budget: SearchBudget
-) -> tuple[WaitOutcome, Remedy | None]:
-    """Return whether waiting helps, and a remedy naming the jobs to wait for. Raises `BudgetExhausted`."""
+def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
+    """Return a remedy that names the jobs to wait for; None if none is found. Raises `BudgetExhausted`."""
     if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
-        return WaitOutcome.NOT_TESTED, None
+        return None
     ending = (
         pod
         for pod in case.job.bound
         if pod.deletion and not is_termination_overdue(case.state, pod, case.now)
     )
     if edits := tuple(DeleteObject("Pod", pod.key) for pod in ending):
-        own = Remedy(kind=WAIT_FOR_JOBS, phrase=(_OWN_PODS,))
+        own = Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=(_OWN_PODS,))
         if verify_remedy(case, findings, replace(own, edits=edits), budget).proved:
-            return WaitOutcome.HELPS, own
+            return own
     if (wait := _wait_for_jobs_remedy(case, findings, budget)) is not None and not wait.remains:
-        return WaitOutcome.HELPS if wait.proved else WaitOutcome.NOT_TESTED, wait
-    queued, goes_on = queued_workload(case), can_bind_pods_one_by_one(case)
-    is_gated = queued is not None and not queued.has_reservation
-    if goes_on and queued is not None and is_gated:
-        goes_on = bool(fits_flavor_nodes_when_jobs_end(queued))
-    if (search := JobSearch(case, budget)).never_gets_nodes():
-        is_only_cause = all(each.lacks_what_others_use for each in findings if each.needs_change)
-        if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
-            return WaitOutcome.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
-        has_several_pods = len(case.job.bound) + len(search.plan.pods) > 1
-        goes_on = goes_on and has_several_pods and case.cached(fits_when_jobs_end) is not False
-        return WaitOutcome.UNKNOWN if goes_on else WaitOutcome.IN_VAIN, None
-    # A count decides if jobs that do not run yet have the nodes or the quota.
-    is_promised = (
-        case.state.gpu.holds or case.state.nominated or (is_gated and not _jobs_freeing_quota(findings))
-    )
-    return WaitOutcome.NOT_TESTED if is_promised else WaitOutcome.UNKNOWN, None
+        return wait
+    runs_in_turn = case.job.bound and case.job.pods_need_each_other is None
+    return Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=(_IN_TURN,)) if runs_in_turn else None
 
 
 def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
-    waits = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
+    waits = (each for finding in findings for each in finding.remedies if each.kind == Fix.WAIT_FOR_JOBS)
     return tuple(dict.fromkeys(Ref.parse(subject) for each in waits for subject in each.subjects))
 
 
@@ -123,10 +98,9 @@ def _other_jobs_that_can_end(case: Case) -> list[Ref]:
     def domain_and_node(node: str) -> tuple[str, str]:
         return nodes.facts(node).labels.get(level, "") if node in nodes else "", node
 
-    pods = sorted(
-        case.cached_for_all_jobs(bound_pods_that_will_end),
-        key=lambda pod: (domain_and_node(str(pod.node)), pod.key),
-    )
-    jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)
     own = {part.ref for part in case.job.parts}
-    return [job for job in jobs if job not in own and job_will_end(case, job)]
+    jobs = (case.for_other_job(job).job for job in users_of_nodes(case).ending if job not in own)
+    first = sorted(
+        (min((domain_and_node(str(pod.node)), pod.key) for pod in job.bound), job.ref) for job in jobs
+    )
+    return [job for _, job in first]

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec import UNSET
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.ages import format_two_units
@@ -46,7 +46,7 @@ def build_story_item(
     findings, details = past.findings_of_step(step) if has_findings else None, ""
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
-        are_in_the_way = cause is not None and cause.is_used_by_others is not False
+        are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
         for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
             rivals.merge(past.rivals_during(wait))
         rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
@@ -73,6 +73,11 @@ def build_story_item(
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
+
+
+def _may_wait_for_other_jobs(cause: Finding) -> bool:
+    is_in_line = cause.status is Effect.WAITS and cause.stage in (Stage.QUEUE, Stage.SCHEDULING)
+    return cause.is_contention or cause.is_unmodelled or is_in_line
 
 
 def _describe_waits_without_refusal(

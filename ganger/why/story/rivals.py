@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.describing.contention import Contention, find_contested_resource
+from ganger.domain.describing.contention import Contention, find_contested_resource, overtakes
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -51,7 +51,7 @@ class RoomChange(NamedTuple):
 class _CapacityUse:
     """A period in which another job's Pod or Workload used capacity on a node or in a queue.
 
-    `is_later` means that it was created after the waiting job, yet got the capacity during the wait. `uid`
+    `is_later` means that it overtook the waiting job: it got the capacity during the wait. `uid`
     distinguishes gangs or single Pods of the same name.
     """
 
@@ -137,7 +137,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
                 open_uses.pop(key).end = state.position, state.at
         elif key not in open_uses:
             job = pod.subject if pod.group is None else state.entity_name(pod)
-            is_later = is_new and pod.created_us > first.since
+            is_later = is_new and first.is_overtaken_by(pod.created_us, pod.spec.priority)
             uid = ((pod.group and state.group_of(job)) or pod).uid
             uses.append(_CapacityUse(job, pod.node, amount, state.at if is_new else since, is_later, uid))
             open_uses[key] = uses[-1]
@@ -213,7 +213,12 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
                 open_uses.pop(key).end = moment
         elif key not in open_uses and key != workload.key:
             created = manifest["metadata"].get("creationTimestamp")
-            is_later = bool(moment and created) and parse_rfc3339(created) > (workload.created_us or case.now)
+            is_later = bool(moment and created) and overtakes(
+                parse_rfc3339(created),
+                (manifest.get("spec") or {}).get("priority") or 0,
+                since=workload.created_us or case.now,
+                own_priority=workload.priority,
+            )
             job, at = owning_job_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
             uses.append(_CapacityUse(job, queue, queue == home, at, is_later and queue == home))
             open_uses[key] = uses[-1]

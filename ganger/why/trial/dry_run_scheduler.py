@@ -76,26 +76,20 @@ class DryRunDecision(NamedTuple):
 class SharedStateCopy:
     """A State copy shared by the dry runs of many jobs, to avoid one copy per job.
 
-    Recording a refusal uses no capacity, so it does not affect the next job. `computed` is the cache of
-    `Case.cached_for_all_jobs`. With `for_headlines`, checks may skip findings that cannot be a job's
-    headline.
+    Recording a refusal uses no capacity, so it does not affect the next job. With `for_headlines`, checks may
+    skip findings that cannot be a job's headline.
     """
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self.trial, self.for_headlines = Trial(cluster, state, now), for_headlines
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
         self.log = EventPrefetcher(cluster, state)
-        self.computed: dict[object, object] = {}
         self._state = state
-
-    def is_copy_of(self, state: State) -> bool:
-        return state is self._state
 
     def can_record_refusal(self, state: State, entity: Entity) -> bool:
         """Return True if this is a copy of `state` with no refusal of the entity recorded on it yet."""
         return (
-            self.is_copy_of(state)
-            and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
+            state is self._state and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
         )
 
 

@@ -28,7 +28,7 @@ from ganger.domain.log.events import (
     PodDeleted,
     PodGroupDeleted,
 )
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
@@ -154,7 +154,7 @@ def events_for_read_only_edit(
     if reader.keeps_its_size and before is not None and facts.roles != before.roles:
         # It is submitted again.
         return [seen, *job_deletion_events(job._replace(parts=job.parts[1:], groups=()))]
-    return [seen, *map(_pod_deleted_event, _pods_lost_by_job_change(job, reader, facts))]
+    return [seen, *map(pod_deleted_event, _pods_lost_by_job_change(job, reader, facts))]
 
 
 def _merge_applied_manifest(
@@ -173,10 +173,8 @@ def _merge_applied_manifest(
 
 def job_deletion_events(job: JobView) -> Iterator[Payload]:
     """Yield the events that delete a job and all that it owns."""
-    yield from map(_pod_deleted_event, job.pods)
-    for group in job.groups:
-        deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
-        yield deleted(key=group.key, uid=group.uid)
+    yield from map(pod_deleted_event, job.pods)
+    yield from map(group_deleted_event, job.groups)
     for part in job.parts:
         if part.declared is not None and part.manifest is not None:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
@@ -198,5 +196,10 @@ def _pods_lost_by_job_change(job: JobView, reader: JobReader, facts: JobFacts) -
     return [*job.pending, *job.bound[size:]]
 
 
-def _pod_deleted_event(pod: Pod) -> PodDeleted:
+def group_deleted_event(group: Group) -> Payload:
+    deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
+    return deleted(key=group.key, uid=group.uid)
+
+
+def pod_deleted_event(pod: Pod) -> PodDeleted:
     return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)

@@ -35,6 +35,7 @@ from ganger.domain.state.objects import starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
@@ -43,6 +44,7 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
+    from ganger.worker.controllers.controller import Controller
 
 MAX_TRIAL_US = 3_600 * SECOND
 """Longer than any backoff."""
@@ -125,9 +127,29 @@ class Trial:
     def create_claims(self) -> None:
         """Give Pods and PodGroups the ResourceClaims of their templates, as their controller would."""
         from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
+
+        self._run_controllers(ClaimsFromTemplates)
+
+    def release_claims_and_reservations(self) -> None:
+        """Free the devices and volumes of ended Pods, and the nodes that are nominated or reserved."""
+        state = self._writable_state()
+        for key in list(state.nominated):
+            state.nominate(state.writable_pod(key), None)
+        state.gpu.holds, state.gpu.vacancies, state.gpu.lost_replicas = {}, {}, {}
+        if state.devices.claims or state.volumes.claims:
+            from ganger.worker.controllers.claim_release import ClaimRelease
+            from ganger.worker.controllers.detacher import Detacher
+
+            self._run_controllers(ClaimRelease, Detacher)
+
+    def with_published_policy(self, scheduler: str) -> "Trial":
+        """Return a fork that schedules by the policy which the Lease of `scheduler` names."""
+        return self.fork().apply_events(published_policy_events(self.state, scheduler))
+
+    def _run_controllers(self, *kinds: "type[Controller]") -> None:
         from ganger.worker.controllers.manager import ControllerManager
 
-        controllers = ControllerManager(self.state, [ClaimsFromTemplates])
+        controllers = ControllerManager(self.state, kinds)
         while controllers.has_work:
             controllers.reconcile_next(self.state, batch := self.new_batch())
             events = self._append_events(batch.payloads)

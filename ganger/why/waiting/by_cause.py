@@ -29,8 +29,8 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.started import has_started, is_obviously_running
+from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.worker.cluster import Cluster
 
@@ -196,7 +196,7 @@ def _find_job_cause(many: ManyJobs, case: Case, before: JobWithCause | None) -> 
     if before is not None:
         since = min(since, before.since)
     return JobWithCause(
-        case.ref, findings[0].code, classify_waiting_or_stuck(case, findings), gpu_demand_of(case).gpus, since
+        case.ref, findings[0].code, prospect_of(case, findings).outlook, gpu_demand_of(case).gpus, since
     )
 
 

@@ -39,9 +39,10 @@ class ManyJobs:
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self._cluster, self._state, self._now = cluster, state, now
         self._shared = SharedStateCopy(cluster, state, now, for_headlines=for_headlines)
+        self._common: dict[object, object] = {}
 
     def case_of(self, ref: Ref) -> Case:
-        return Case(self._cluster, self._state, self._now, ref, shared=self._shared)
+        return Case(self._cluster, self._state, self._now, ref, shared=self._shared, common=self._common)
 
     def run_checks(self, case: Case) -> tuple[Case, list[Finding]]:
         """Run all checks on a job. Return the Case that they ran on, and the findings."""

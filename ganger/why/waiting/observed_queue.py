@@ -76,7 +76,12 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     if not cluster.log.is_fork():
         rows = [_with_observed_queue_state(state, row) for row in rows]
     rows = [_with_mismatch_reason(state, row) for row in rows]
-    rows += (_gated_gang_row(cluster, state, gang, now) for gang in gated_gangs(cluster, state))
+    case = Case(cluster, state, now, Ref("", "", ""))
+    gated = (
+        _gated_gang_row(case.for_other_job(Ref.parse(each.group.subject)), each)
+        for each in gated_gangs(cluster, state)
+    )
+    rows += sorted(gated, key=lambda row: (-row.priority, row.since))
     places = {lane: count(1) for lane in _LANES}
     order = queue_sort_key(state, now)
 
@@ -87,6 +92,32 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
 
     rows.sort(key=sort_key)
     return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
+
+
+def with_jobs_and_order_of_kueue(
+    cluster: Cluster, state: State, now: int, listing: QueueListing
+) -> QueueListing:
+    """Name the job of each Workload in `listing`, and list the gated Workloads as Kueue tries them."""
+    from ganger.domain.quota import order
+    from ganger.why.case.kueue.queued_workload import KueueSnapshot
+
+    queues = KueueSnapshot(Case(cluster, state, now, Ref("", "", "")))
+    workloads = {
+        group.subject: each
+        for key, each in queues.objects.workloads.items()
+        if (group := queues.group_of(key))
+    }
+    rows = [
+        replace(row, job=queues.job_of(workloads[row.entity].key).subject) if row.entity in workloads else row
+        for row in listing.waiters
+    ]
+    indexes = [index for index, row in enumerate(rows) if row.lane == Lane.GATED and row.entity in workloads]
+    gated = sorted(
+        map(rows.__getitem__, indexes), key=lambda row: order.queue_sort_key(workloads[row.entity])
+    )
+    for index, row in zip(indexes, gated, strict=True):
+        rows[index] = replace(row, place=rows[index].place)
+    return replace(listing, waiters=tuple(rows))
 
 
 def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEntity:
@@ -123,8 +154,8 @@ def _with_mismatch_reason(state: State, waiter: QueuedEntity) -> QueuedEntity:
     )
 
 
-def _gated_gang_row(cluster: Cluster, state: State, gang: GatedGang, now: int) -> QueuedEntity:
-    pods, priority = planned_size_and_priority(cluster, state, gang.group)
+def _gated_gang_row(case: Case, gang: GatedGang) -> QueuedEntity:
+    pods, priority = planned_size_and_priority(case.cluster, case.state, gang.group)
     return QueuedEntity(
         entity=gang.group.subject,
         lane=Lane.GATED,
@@ -134,7 +165,7 @@ def _gated_gang_row(cluster: Cluster, state: State, gang: GatedGang, now: int) -
         attempts=gang.said.attempts,
         since=rfc3339_micro(gang.group.created_us),
         due=None,
-        waits_for=_describe_gang_wait(Case(cluster, state, now, Ref.parse(gang.group.subject), 0), gang),
+        waits_for=_describe_gang_wait(case, gang),
     )
 
 

@@ -26,8 +26,8 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
 from ganger.why.answer.outlook import with_outlook_in_headline
 from ganger.why.case.case import Case
-from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
+from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
@@ -149,7 +149,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         job=job_pod_counts(case),
         started=has_started(case, findings),
         findings=tuple(render_finding(each, audience) for each in findings),
-        outlook=classify_waiting_or_stuck(case, findings),
+        outlook=prospect_of(case, findings).outlook,
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 

@@ -11,6 +11,7 @@ from ganger.domain.describing.contention import (
 )
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.worker.cluster import Cluster
 
 MAX_WIDE_ENTITIES: Final = 100
@@ -27,6 +28,10 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
         )
 
         listing = observed_queue(cluster, state, now)
+    if state.read_objects.get(KUEUE_WORKLOAD.name):
+        from ganger.why.waiting.observed_queue import with_jobs_and_order_of_kueue
+
+        listing = with_jobs_and_order_of_kueue(cluster, state, now, listing)
     return with_blockers_and_overtakers(state, listing) if wide else listing
 
 

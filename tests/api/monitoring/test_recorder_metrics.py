@@ -18,9 +18,9 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
+from ganger.domain.findings.finding import Outlook
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
-from ganger.why.checks.outlook import Outlook
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA, REPO

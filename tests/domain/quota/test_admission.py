@@ -4,11 +4,10 @@ import pytest
 
 from ganger.domain.kube.node_selectors import SelectorTerm, equals_requirement
 from ganger.domain.kube.taints import Taint
-from ganger.domain.quota.admission import predict_admission
 from ganger.domain.quota.answers import BindingLimit, ProtectedWorkloads, QueueStop, QuotaEviction
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.objects import Cohort, PairQuota, QuotaNode, ResourceFlavor
-from support.objects.quota_trees import GPU, objects, queue, running, waiting
+from support.objects.quota_trees import GPU, objects, predict_admission, queue, running, waiting
 
 TRAIN = waiting("train", "a", 4, created_us=50)
 STRICT = {"queueing_strategy": "StrictFIFO"}

@@ -6,14 +6,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from ganger.domain.quota.admission import AdmissionPredictor, predict_admission
+from ganger.domain.quota.admission import AdmissionPredictor
 from ganger.domain.quota.backlog import QueueBacklog
 from ganger.domain.quota.bids import compute_flavors_and_victims
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import Cohort, PairQuota
 from ganger.domain.quota.tree import QuotaTree
-from support.objects.quota_trees import GPU, objects, queue, waiting
+from support.objects.quota_trees import GPU, objects, predict_admission, queue, waiting
 
 
 @st.composite
@@ -129,10 +129,9 @@ def test_admit_and_settle_do_not_depend_on_order_of_objects(drawn, random):
 
 
 @given(trees())
-def test_admit_and_settle_do_not_mutate_a_passed_quota_tree(drawn):
+def test_predictions_do_not_mutate_a_passed_quota_tree(drawn):
     whole = with_workloads(*drawn)
     tree = QuotaTree(whole)
-    assert run_until_settled(whole, tree=tree) == run_until_settled(whole)
     assert [predict_admission(whole, one, tree=tree) for one in drawn[1]] == [
         predict_admission(whole, one) for one in drawn[1]
     ]

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from ganger.domain.quota.admission import predict_admission
 from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.workloads.queues.kueue.reading import quota_objects
+from support.objects.quota_trees import predict_admission
 from support.paths import DATA
 from support.questions.asking import case_of
 

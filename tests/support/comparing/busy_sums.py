@@ -3,7 +3,7 @@
 from collections import Counter
 from itertools import combinations_with_replacement, product
 
-from support.objects.busy_clusters import POOL, POOLS, TEAMS
+from support.objects.busy_clusters import POOL, POOLS, TEAMS, jobs_on
 from support.objects.small_clusters import RACK
 
 
@@ -54,6 +54,7 @@ class BusySums:
         job, pools, domains = waiting.job, self.pools_of(waiting), {}
         for name, labels in self.nodes.items():
             count = min(free[name][each] // amount for each, amount in job.requests.items())
+            count = job.pods_beside(jobs_on(name, self.jobs), count)
             if count and labels[POOL] in pools:
                 domains.setdefault(labels[RACK] if job.needs_rack else "", {})[name] = count
         return domains.values()
@@ -112,3 +113,34 @@ class BusySums:
                             for name, count in chosen.items()
                         }
         yield free
+
+
+def running_jobs(busy):
+    """Return the subjects of the jobs that can end. The Pods of a Job that is no gang end one by one."""
+    jobs = (each.job for each in busy.progress.values() if each.nodes)
+    return {job.subject for job in jobs if not (job.is_service or job.is_stalled)}
+
+
+def can_start(busy, waiting, deleted=()):
+    """Return True if the job starts after the running jobs have ended, and those that can start then.
+
+    A Job that is no gang gets by with one place. In a StrictFIFO queue, all jobs ahead must get quota first.
+    Other waiting jobs can use up a flavor, so that the job gets the next one.
+    """
+    gone = {*running_jobs(busy), *deleted} - {waiting.job.subject}
+    if waiting.nodes:
+        return True
+    while True:
+        sums = BusySums(busy, gone)
+        starting = {each.job.subject for each in sums.waiting if _can_start_next(sums, each)}
+        if waiting.job.subject in starting or not starting:
+            return bool(starting)
+        gone |= starting
+
+
+def _can_start_next(sums, waiting):
+    job, line = waiting.job, [waiting]
+    if sums.is_gated(waiting) and job.team in sums.busy.strict:
+        line = [each for each in sums.waiting if each.job.team == job.team and each.job.name <= job.name]
+    admitted = (each for jobs in (line, sums.waiting) for each in sums.after_kueue(jobs) if each.job == job)
+    return any(not sums.is_gated(each) and sums.fits(each, None if job.is_gang else 1) for each in admitted)

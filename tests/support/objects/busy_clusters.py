@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from hypothesis import strategies as st
 
+from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.actions import TOLERATION
 from ganger.testing.manifests import GPU, group, node, pod, topology_constraint
@@ -25,7 +26,15 @@ POOL = "example.com/pool"
 POOLS = {"a100": {GPU: 8, "cpu": 64}, "h100": {GPU: 8, "cpu": 96}, "l4": {GPU: 4, "cpu": 24}}
 """What a node of each pool has. A pool is also a flavor of Kueue."""
 
+HOSTNAME = "kubernetes.io/hostname"
+
 _START_S = 1_767_225_600
+_NOISY = {"example.com/noisy": "true"}
+_NO_IMAGE = {"reason": "ImagePullBackOff", "message": 'Back-off pulling image "app"'}
+_STALLED = {
+    "phase": "Pending",
+    "containerStatuses": [{"name": "main", "image": "app", "ready": False, "state": {"waiting": _NO_IMAGE}}],
+}
 
 
 class BusyJob(NamedTuple):
@@ -42,6 +51,18 @@ class BusyJob(NamedTuple):
     is_gang: bool
     needs_rack: bool
     is_service: bool = False
+    is_stalled: bool = False
+    is_noisy: bool = False
+    avoids_noise: bool = False
+
+    def pods_beside(self, neighbors, room):
+        """How many of `room` places on a node with the jobs `neighbors` anti-affinity leaves to it."""
+        if any(
+            (self.is_noisy and each.avoids_noise) or (self.avoids_noise and each.is_noisy)
+            for each in neighbors
+        ):
+            return 0
+        return min(room, 1) if self.is_noisy and self.avoids_noise else room
 
     @property
     def subject(self):
@@ -72,14 +93,20 @@ class BusyCluster:
 
     The seed decides whether it has `kueue`, if that is None. Only a cluster without Kueue has native `gangs`.
     With `lifetimes`, some running jobs have time limits, and some are Deployments outside Kueue.
+    With `troubles`, some jobs cannot pull their image, and some have anti-affinity to the noisy ones.
     Without `messages`, the scheduler gives no reasons. `progress` has all jobs by subject, the oldest first.
     """
 
-    def __init__(self, seed, *, waiting=12, kueue=None, gangs=True, lifetimes=False, messages=True):
-        self._call = f"BusyCluster({seed}, {waiting=}, {kueue=}, {gangs=}, {lifetimes=}, {messages=})"
+    def __init__(
+        self, seed, *, waiting=12, kueue=None, gangs=True, lifetimes=False, messages=True, troubles=False
+    ):
+        options = f"{waiting=}, {kueue=}, {gangs=}, {lifetimes=}, {messages=}, {troubles=}"
+        self._call = f"BusyCluster({seed}, {options})"
         self._random = random = Random(seed)
         self._service_share = random.choice([0, 0.15, 0.6]) if lifetimes else 0
         self._limit_share = random.choice([0, 0.7, 1]) if lifetimes else 0
+        self._stall_share = random.choice([0, 0.1, 0.4]) if troubles else 0
+        self._noise_share = random.choice([0, 0.2, 0.5]) if troubles else 0
         self.has_kueue = random.random() < 0.5 if kueue is None else kueue
         self._has_gangs = gangs and not self.has_kueue
         self.objects, self.waiting, self.progress, self._seconds = [], [], {}, 0
@@ -159,6 +186,8 @@ class BusyCluster:
             has_init_container=random.random() < 0.3,
             is_gang=is_gang,
             needs_rack=is_gang and random.random() < 0.4,
+            is_noisy=self._draw_chance(self._noise_share),
+            avoids_noise=self._draw_chance(self._noise_share),
         )
 
     def pools_for(self, job):
@@ -172,7 +201,7 @@ class BusyCluster:
         """Add `job` as a Deployment if all its Pods fit. Return whether they do."""
         if not (nodes := self._place(job._replace(is_gang=True))):
             return False
-        template = {"metadata": {"labels": {"app": job.name}}, "spec": _pod_spec(job)}
+        template = {"metadata": {"labels": {"app": job.name} | _labels(job)}, "spec": _pod_spec(job)}
         spec = {"replicas": job.pods, "selector": {"matchLabels": {"app": job.name}}, "template": template}
         fields = {"spec": spec, "status": {"replicas": job.pods, "readyReplicas": job.pods}}
         owner = self._add_object("apps/v1", "Deployment", job.name, job.team, **fields)
@@ -192,19 +221,22 @@ class BusyCluster:
         status = {"active": job.pods, "startTime": self._now}
         if is_held:
             status = {"conditions": [self._condition("Suspended", "True", "JobSuspended", "Job suspended")]}
-        spec["template"] = {"spec": _pod_spec(placed)}
+        spec["template"] = _template(placed)
         owner = self._add_object("batch/v1", "Job", job.name, job.team, spec=spec, status=status)
         if self.has_kueue:
             owner["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
             owned(self._add_workload(job, flavor), owner)
         nodes = [] if is_held else self._place(placed)
         self.progress[job.subject], labels = Progress(job, flavor, nodes), {}
-        if len(nodes) == job.pods and self._draw_chance(self._limit_share):
+        if len(nodes) == job.pods and self._draw_chance(self._stall_share):
+            placed = placed._replace(is_stalled=True)
+            self.progress[job.subject] = Progress(job._replace(is_stalled=True), flavor, nodes)
+        elif len(nodes) == job.pods and self._draw_chance(self._limit_share):
             spec["activeDeadlineSeconds"] = limit = self._random.randint(1, 24) * 3600
             self.progress[job.subject] = Progress(job, flavor, nodes, _START_S + self._seconds + limit)
-            labels = {"labels": {"batch.kubernetes.io/job-name": job.name}}
+            labels = {"batch.kubernetes.io/job-name": job.name}
         if not is_held:
-            self._add_pods(placed, owner, nodes, **labels)
+            self._add_pods(placed, owner, nodes, labels)
         if len(nodes) < job.pods:
             self.waiting.append(job)
 
@@ -214,6 +246,7 @@ class BusyCluster:
         for name, labels in self.nodes.items():
             if labels[POOL] in pools:
                 places = min(self._free[name][each] // amount for each, amount in job.requests.items())
+                places = job.pods_beside(jobs_on(name, self.progress), places)
                 domains.setdefault(labels[RACK] if job.needs_rack else "", []).extend([name] * places)
         places = max(domains.values(), key=len)
         if job.is_gang and len(places) < job.pods:
@@ -222,8 +255,8 @@ class BusyCluster:
             self._free[name] -= job.requests
         return places[: job.pods]
 
-    def _add_pods(self, job, owner, nodes, **metadata):
-        priority = {"priority": 0}
+    def _add_pods(self, job, owner, nodes, labels=()):
+        priority, labels = {"priority": 0}, dict(labels) | _labels(job)
         if job.is_urgent:
             priority = {"priority": 100, "priorityClassName": "calm", "preemptionPolicy": "Never"}
         if job.is_gang:
@@ -235,8 +268,9 @@ class BusyCluster:
             spec, status = _pod_spec(job) | priority, {"phase": "Pending", "conditions": [refusal]}
             if number < len(nodes):
                 spec["nodeName"], status = nodes[number], {"phase": "Running", "startTime": self._now}
+                status |= _STALLED if job.is_stalled else {}
             member = self._add_object("v1", "Pod", f"{job.name}-{number}", job.team, spec=spec, status=status)
-            owned(member, owner)["metadata"] |= metadata
+            owned(member, owner)["metadata"] |= {"labels": labels} if labels else {}
 
     def _shortage_message(self, job):
         """kube-scheduler's message, but only with the resources. For a gang, nodes lack the sum."""
@@ -279,7 +313,7 @@ class BusyCluster:
                 "admission": {"clusterQueue": job.team, "podSetAssignments": [given]},
                 "conditions": [self._condition(each, "True") for each in ("QuotaReserved", "Admitted")],
             }
-        pod_set = {"name": "main", "count": job.pods, "template": {"spec": _pod_spec(job)}}
+        pod_set = {"name": "main", "count": job.pods, "template": _template(job)}
         spec = {"active": True, "priority": 0, "queueName": "main", "podSets": [pod_set]}
         return self._add_object(KUEUE, "Workload", f"job-{job.name}", job.team, spec=spec, status=status)
 
@@ -312,6 +346,18 @@ class BusyCluster:
         )
 
 
+def jobs_on(node_name, progress):
+    return (each.job for each in progress.values() if node_name in each.nodes)
+
+
+def _labels(job):
+    return _NOISY if job.is_noisy else {}
+
+
+def _template(job):
+    return ({"metadata": {"labels": _NOISY}} if job.is_noisy else {}) | {"spec": _pod_spec(job)}
+
+
 def _quotas(amounts):
     return [{"name": name, "nominalQuota": str(amount)} for name, amount in amounts.items()]
 
@@ -326,6 +372,9 @@ def _pod_spec(job):
         fields["nodeSelector"] = {POOL: job.pool}
     if job.tolerates:
         fields["tolerations"] = [TOLERATION]
+    if job.avoids_noise:
+        term = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": _NOISY}, "namespaceSelector": {}}
+        fields["affinity"] = {"podAntiAffinity": {REQUIRED: [term]}}
     if job.is_urgent:
         fields["priorityClassName"] = "calm"
     return pod("", cpu=cpu, gpu=job.requests[GPU], group=job.name if job.is_gang else None, **fields)["spec"]

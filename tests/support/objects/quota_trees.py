@@ -1,5 +1,6 @@
 """Builds the input of the model of Kueue. Each queue has a LocalQueue of its name in the namespace `team`."""
 
+from ganger.domain.quota.admission import AdmissionPredictor
 from ganger.domain.quota.objects import (
     ClusterQueue,
     Cohort,
@@ -13,6 +14,7 @@ from ganger.domain.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
+from ganger.domain.quota.tree import QuotaTree
 
 GPU = FlavorResource("h100", "gpu")
 
@@ -53,3 +55,7 @@ def objects(*things, **fields):
         workloads={one.key: one for one in of(KueueWorkload)},
         **{"now_us": 100, **fields},
     )
+
+
+def predict_admission(objects, workload, fits_topology=None, *, tree=None):
+    return AdmissionPredictor(tree or QuotaTree(objects), fits_topology).predict(workload)

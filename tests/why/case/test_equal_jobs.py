@@ -51,14 +51,14 @@ def test_job_list_has_the_same_findings_as_why_for_each_job(cluster):
         assert set(each.findings[0].clauses) <= set(single.findings[0].clauses)
 
 
-def test_job_list_checks_equal_jobs_once_and_copies_the_state_once(cluster, monkeypatch):
+def test_job_list_checks_equal_jobs_once_now_and_once_after_the_running_jobs(cluster, monkeypatch):
     calls, copy, run = [], State.fork, PodsDoNotFitCheck.run
     monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
     monkeypatch.setattr(
         PodsDoNotFitCheck, "run", lambda check, case: calls.append("check") or run(check, case)
     )
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
-    assert (calls.count("copy"), calls.count("check")) == (1, 3)
+    assert (calls.count("copy"), calls.count("check")) == (3, 4)  # only the gang `two` ever fits
 
 
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
@@ -71,7 +71,7 @@ def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
 @pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])
 @pytest.mark.parametrize("has_free_quota", [False, True])
-def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_at_most_once(
+def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_once_for_each_state(
     strategy, has_free_quota, tmp_path, monkeypatch
 ):
     write_sweep(file := tmp_path / "sweep.json", 30, 1, strategy)
@@ -82,7 +82,7 @@ def test_listing_many_kueue_jobs_builds_quota_tree_and_cycles_at_most_once(
         monkeypatch.setattr(kind, "__init__", counting(kind.__init__, built))
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         assert len(unstarted_jobs(cluster, cluster.state, cluster.state.at, None)) == 30
-    assert built == Counter(QuotaTree=1, QuotaCycles=int(has_free_quota or strategy == "StrictFIFO"))
+    assert built == Counter(QuotaTree=2, QuotaCycles=1 + (has_free_quota or strategy == "StrictFIFO"))
 
 
 @pytest.mark.parametrize("completion_mode", ["NonIndexed", "Indexed"])

@@ -115,6 +115,7 @@ def test_deadlock_is_reported_if_third_workload_is_replica_set_not_job(kind, is_
     sets = [each for name in ("train", "other") for each in stateful_set(name, spec, HALF, **PARALLEL)]
     third = new_job(kind, "third", template={"spec": spec})
     holder = pod("third-0", third) | {"spec": spec | {"nodeName": "n"}}
+    holder["spec"]["restartPolicy"] = "Always" if is_deadlock else "Never"
     with case_of([node_with("5"), *sets, third, holder], TRAIN) as case:
         assert (findings_of(case)[0].code == "scheduling.deadlock") is is_deadlock
 
@@ -168,7 +169,7 @@ def test_impossible_required_topology_gets_preferred_topology_remedy(quota):
     (flavor,) = named_in(objects, "ClusterQueue", "research")["spec"]["resourceGroups"][0]["flavors"]
     next(each for each in flavor["resources"] if each["name"] == GPU)["nominalQuota"] = quota
     main = remedied_findings(objects, "PyTorchJob/lab/finetune")[0]
-    assert (main.code, main.never, main.is_used_by_others) == ("queue.topology", True, False)
+    assert (main.code, main.never, main.is_contention) == ("queue.topology", True, False)
     assert "podset-preferred-topology" in words(main.remedies[0].phrase)
     assert main.remedies[0].proved is (quota == "100")
 
@@ -178,7 +179,7 @@ def test_topology_occupied_by_other_jobs_is_not_marked_never_fitting():
     holder = next(each for each in objects if each["kind"] == "Pod" and "evals" in each["metadata"]["name"])
     named_in(objects, "Node", holder["spec"]["nodeName"])["status"]["allocatable"][GPU] = "12"
     main = remedied_findings(objects, "PyTorchJob/lab/finetune")[0]
-    assert (main.code, main.never, main.is_used_by_others) == ("queue.topology", False, True)
+    assert (main.code, main.never, main.is_contention) == ("queue.topology", False, True)
 
 
 def test_suspended_child_job_is_main_cause_with_proved_resume_remedy():

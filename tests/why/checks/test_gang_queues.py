@@ -243,8 +243,12 @@ def test_gpu_fraction_is_not_modelled_unless_no_shared_gpu_has_room():
 
 
 def test_gpu_fraction_job_is_advised_only_to_wait_or_add_nodes():
-    told = answer(saved("kai-gpu-fraction"), TRAIN, forks=50)
-    assert [each.kind for each in told.would_help] == ["waitForJobs", "addNodes"]
+    objects = saved("kai-gpu-fraction")
+    assert [each.kind for each in answer(objects, TRAIN, forks=50).would_help] == ["addNodes"]
+    for each in objects:
+        if each["kind"] == "Pod":
+            each["spec"]["restartPolicy"] = "Never"
+    assert [each.kind for each in answer(objects, TRAIN, forks=50).would_help] == ["waitForJobs", "addNodes"]
 
 
 def test_remedy_for_misspelled_queue_suggests_the_similar_queue():

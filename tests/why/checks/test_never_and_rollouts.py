@@ -39,15 +39,15 @@ def member_of(name):
 
 
 @pytest.mark.parametrize(
-    ("cpus", "in_one_rack", "never"),
+    ("cpus", "in_one_rack", "outlook"),
     [
-        pytest.param([4, 4], False, False, id="another Pod has the room"),
-        pytest.param([4, 4, 4], False, True, id="more than all nodes"),
-        pytest.param([4, 4], True, True, id="more than any rack"),
-        pytest.param([1, 2, 2, 3], False, False, id="unequal Pods that a first fit misses"),
+        pytest.param([4, 4], False, "waiting", id="another Pod has the room"),
+        pytest.param([4, 4, 4], False, "stuck", id="more than all nodes"),
+        pytest.param([4, 4], True, "stuck", id="more than any rack"),
+        pytest.param([1, 2, 2, 3], False, "unknown", id="unequal Pods that a first fit misses"),
     ],
 )
-def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_rack, never):
+def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_rack, outlook):
     rule = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if in_one_rack else {}
     members = [pod(f"w{index}", cpu, **member_of("g")) for index, cpu in enumerate(cpus)]
     objects = [
@@ -57,7 +57,7 @@ def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_
         gang("g", len(cpus), **rule),
     ]
     told = answer([*objects, *members], "PodGroup/team/g")
-    assert (NEVER in headline_of(told).line, told.outlook) == (never, "stuck" if never else "waiting")
+    assert (NEVER in headline_of(told).line, told.outlook) == (outlook == "stuck", outlook)
 
 
 @pytest.mark.parametrize(("kind", "never"), [("StatefulSet", True), ("Job", False)])
@@ -134,7 +134,7 @@ def test_rollout_that_may_still_remove_an_old_pod_is_not_stuck(subject, forks):
             each["spec"]["restartPolicy"] = "Always"
     told = answer(objects, subject, forks=forks)
     assert told.outlook == "waiting"
-    assert told.findings[0].summary.endswith("until its rollout removes an old Pod")
+    assert told.findings[1].summary == "its rollout has yet to remove an old Pod"
     assert answer(rollout(4, new_cpu=5), subject, forks=forks).outlook == "stuck"
 
 
@@ -146,7 +146,7 @@ def test_rollout_is_not_told_to_wait_if_a_new_pod_needs_the_room_of_two_old_pods
         spec |= {"restartPolicy": "Always", "nodeName": "n"}
     told = answer([node("n", 16), *objects], subject, forks=forks)
     assert told.outlook == "unknown"
-    assert told.findings[0].summary.endswith("its rollout may not remove enough old Pods")
+    assert told.findings[1].summary == "its rollout may not remove enough old Pods"
     assert not any(each.change.startswith("wait") for each in told.would_help)
 
 
@@ -176,4 +176,4 @@ def test_rollout_with_surge_below_gang_minimum_gets_max_surge_remedy():
 def test_rollout_is_not_blamed_if_pod_is_too_large_or_old_pod_can_be_removed(objects):
     told = answer(objects, "Deployment/team/train")
     assert told.findings[0].code == "scheduling.resources"
-    assert "scheduling.rollout" not in [each.code for each in told.findings]
+    assert ("scheduling.rollout", "blocks") not in [(each.code, each.status) for each in told.findings]

@@ -365,7 +365,8 @@ def test_scheduler_that_bound_no_pod_since_the_job_came_is_reported_missing(ask)
 
 
 def test_two_half_started_jobs_give_deadlock_finding_that_remedy_clears(ask):
-    objects = [node(), *job(RUNNING, REFUSED), *job(RUNNING, REFUSED, name="rival")]
+    halves = (job(RUNNING, REFUSED, name=name, completionMode="Indexed") for name in ("train", "rival"))
+    objects = [node(), *(each for half in halves for each in half)]
     assert "deadlock with Job rival" in ask(objects)["scheduling.deadlock"]
     assert "scheduling.deadlock" not in ask(objects, then="scheduling.deadlock")
 

@@ -99,7 +99,10 @@ def test_suspended_job_without_queue_objects_is_gated_but_has_room():
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
 def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
-    assert (told.started, told.findings[0].summary) == (False, f"{summary} cannot be created")
+    assert (told.started, told.findings[0].summary) == (
+        False,
+        f"it waits its turn; {summary} cannot be created",
+    )
     assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 2 Pods"
 
 

@@ -135,6 +135,7 @@ def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
     assert told.findings[0].text == (
+        "it waits its turn, first in line; "
         "its Pod cannot use a node that has refused Pods: n1 is closed until 2026-01-01T00:01:00Z: "
         "its kubelet rejected Pods of 3 jobs (UnexpectedAdmissionError)"
     )
@@ -191,9 +192,9 @@ def test_old_and_spare_node_are_reported_as_kept_for_one_lost_member(staged):
 
 def test_never_ending_pods_are_named_as_reason_for_no_reservation(staged):
     cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
-    assert texts(ask(cluster))["holdsLater"].startswith(
-        "no nodes are reserved for it: it needs the capacity of Pods that do not end by themselves: "
-    )
+    told = texts(ask(cluster))
+    assert told["holdsLater"].endswith("it would not fit after the jobs that can end have ended")
+    assert "which does not end" in told["resources"]
 
 
 def test_pod_warning_events_are_not_attributed_to_the_gang(staged):

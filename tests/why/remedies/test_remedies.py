@@ -9,11 +9,12 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
 from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
 from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.remedy_kinds import Fix, Harm, RemedyKind
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.edit_commands import kubectl_commands_for
-from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.case.planned_pods import _JobPlanner, plan_job_with_all_pods
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.proving import with_remedies
@@ -59,7 +60,7 @@ def test_planned_pods_fit_tainted_node_with_tolerations_from_queue(tmp_path):
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
         plans = (
             plan_job_with_all_pods(case),
-            plan_job_with_all_pods(case, {ALL_ROLES: QueueAdditions({}, [TAINT])}),
+            _JobPlanner(case, {ALL_ROLES: QueueAdditions({}, [TAINT])}).plan(),
         )
         assert [each.trial.decide(each.entity).binds_all_tried_pods for each in plans] == [False, True]
 
@@ -97,7 +98,7 @@ def test_delete_remedy_names_rival_job_and_never_the_job_itself(tmp_path):
 
 def test_no_remedy_makes_job_preempt_its_own_pods(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        assert [each.kind for each in helps(case).values()] == ["lowerMinimum", "addNodes"]
+        assert [each.kind for each in helps(case).values()] == ["waitForJobs", "addNodes", "lowerMinimum"]
 
 
 def test_remedy_hides_name_of_job_in_another_namespace(tmp_path):
@@ -231,23 +232,32 @@ def ranked(remedies, code="creation.limitRange", fitting=frozenset()):
 
 def test_remedies_are_ordered_by_harm():
     ordered = [
-        remedy("delete", (8, 8, 900), stops_no_work=True),
-        remedy("correctValue"),
-        remedy("usePolicyGpu", proved=False, stops_overtaking=True),
-        remedy("waitForJobs"),
-        remedy("raiseQuota", (8, 1, 900), is_exact_repair=True),
-        remedy("uncordon"),
-        remedy("uncordon+addNodes"),
-        remedy("addNodes", proved=False),
-        remedy("useQueue"),
-        remedy("lowerMinimum"),
-        remedy("lowerRequest"),
-        remedy("resubmit", proved=False),
-        remedy("deletePolicy"),
-        remedy("raiseQuota", (4, 4, 900)),
-        remedy("raisePriority", (1, 1, 0)),
-        remedy("delete", (4, 4, 10), is_detail=True),
-        remedy("delete", (8, 1, 0), is_detail=True),
+        remedy(Fix.DELETE, (8, 8, 900), stops_no_work=True),
+        remedy(Fix.CORRECT_VALUE),
+        remedy(Fix.USE_POLICY_GPU, proved=False, stops_overtaking=True),
+        remedy(Fix.WAIT_FOR_JOBS),
+        remedy(Fix.RAISE_QUOTA, (8, 1, 900), is_exact_repair=True),
+        remedy(Fix.UNCORDON),
+        remedy(RemedyKind.combined([Fix.UNCORDON, Fix.ADD_NODES])),
+        remedy(Fix.ADD_NODES, proved=False),
+        remedy(Fix.USE_QUEUE),
+        remedy(Fix.LOWER_MINIMUM),
+        remedy(Fix.LOWER_REQUEST),
+        remedy(Fix.RESUBMIT, proved=False),
+        remedy(Fix.DELETE_POLICY),
+        remedy(Fix.RAISE_QUOTA, (4, 4, 900)),
+        remedy(Fix.RAISE_PRIORITY, (1, 1, 0)),
+        remedy(Fix.DELETE, (4, 4, 10), is_detail=True),
+        remedy(Fix.DELETE, (8, 1, 0), is_detail=True),
+    ]
+    assert ranked(ordered[::-1]) == ordered
+
+
+def test_kind_of_a_plugin_ranks_by_its_own_harm():
+    ordered = [
+        remedy(Fix.ADD_NODES),
+        remedy(RemedyKind("moveJob", Harm.RECREATES)),
+        remedy(Fix.DELETE_POLICY),
     ]
     assert ranked(ordered[::-1]) == ordered
 
@@ -258,12 +268,12 @@ def test_default_answer_hides_futile_and_inferior_remedies():
             each.kind for each in ranked(remedies, "scheduling.resources", **options) if not each.is_detail
         ]
 
-    nodes, smaller, rival = remedy("addNodes"), remedy("lowerRequest"), ("Job/a/rival",)
-    not_enough, in_vain = remedy("uncordon", remains=("x",)), remedy("delete", (1, 1, 0), rivals=rival)
+    nodes, smaller, rival = remedy(Fix.ADD_NODES), remedy(Fix.LOWER_REQUEST), ("Job/a/rival",)
+    not_enough, in_vain = remedy(Fix.UNCORDON, remains=("x",)), remedy(Fix.DELETE, (1, 1, 0), rivals=rival)
     assert shown(smaller, not_enough, in_vain, nodes) == ["addNodes"]
     assert shown(nodes, smaller, fitting=SHRINKING_KINDS) == ["lowerRequest", "addNodes"]
     assert shown(not_enough, in_vain) == ["uncordon"]
-    assert shown(nodes, remedy("delete", (1, 1, 0), rivals=rival, stops_no_work=True)) == [
+    assert shown(nodes, remedy(Fix.DELETE, (1, 1, 0), rivals=rival, stops_no_work=True)) == [
         "delete",
         "addNodes",
     ]
@@ -272,7 +282,7 @@ def test_default_answer_hides_futile_and_inferior_remedies():
 def test_remedy_reports_pods_and_gpus_that_other_jobs_lose(tmp_path):
     others = pod_of("rival", 0, "a", "other"), pod_of("eval", 0, namespace="other")
     with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
-        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
+        deletion = Remedy(kind=Fix.DELETE, phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
         remedies = [with_side_effects(case, deletion)]
         (shown,) = render_remedies(remedies, Audience("team"))
         (hidden,) = render_remedies(remedies, Audience("team", lambda subject: "/other/" not in subject))
@@ -283,10 +293,11 @@ def test_remedy_reports_pods_and_gpus_that_other_jobs_lose(tmp_path):
 
 def test_no_remedy_stops_a_pod_of_the_job_itself(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 2), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "team/train-0"),))
+        deletion = Remedy(kind=Fix.DELETE, phrase=(), edits=(DeleteObject("Pod", "team/train-0"),))
         assert with_side_effects(case, deletion) is None
         assert (
-            with_side_effects(case, Remedy(kind="raisePriority", phrase=(), evicts=("team/train-0",))) is None
+            with_side_effects(case, Remedy(kind=Fix.RAISE_PRIORITY, phrase=(), evicts=("team/train-0",)))
+            is None
         )
 
 

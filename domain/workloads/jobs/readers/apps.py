@@ -44,13 +44,13 @@ class ReplicaSetReader(JobReader):
     controller = "replicaset-controller"
     replaces_succeeded = True
     is_service = True
-    has_lone_replicas = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = name_spec_and_status(manifest)
         return JobFacts(
             (spec.build_pod_role("main", spec.number("replicas", 1), {}, {}),),
             zero=spec.path_if_zero("replicas"),
+            pods_need_each_other=False,
         )
 
 
@@ -148,7 +148,6 @@ class StatefulSetReader(ReplicaSetReader):
     )
     controller = "statefulset-controller"
     rolls_out = True
-    has_lone_replicas = False
     is_managed_by_kueue = True
     in_the_way = "its Pods that wait"
 
@@ -169,7 +168,7 @@ class StatefulSetReader(ReplicaSetReader):
         return facts._replace(
             roles=(role._replace(naming=PodNaming(pod, own)),),
             order=order,
-            enough_to_work=None if may_be_gang else 1,
+            pods_need_each_other=may_be_gang,
             revision="" if is_partial else status.text("updateRevision"),
         )
 

@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.job_indexes import JOB_NAME, count_indexes
+from ganger.domain.kube.job_indexes import COMPLETION_INDEX, JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Pod
@@ -101,7 +101,7 @@ def missing_pod_count(spec: ManifestSection, pods: Sequence[Pod], counted: int =
 
 def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
     """Return the name and label patterns for a Job's Pods, without the real names' random suffix."""
-    index = [("batch.kubernetes.io/job-completion-index", "{index}")] if is_indexed else []
+    index = [(COMPLETION_INDEX, "{index}")] if is_indexed else []
     return PodNaming(f"{name}-{{index}}", tuple(index))
 
 
@@ -109,6 +109,13 @@ def _explicit_min_count(spec: ManifestSection) -> int | None:
     """Return the gang `minCount` that a Job's `spec.scheduling` sets explicitly, or None."""
     is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
     return gang_minimum(spec) if is_stated else None
+
+
+def _do_pods_need_each_other(spec: ManifestSection) -> bool | None:
+    """Return True if a Job asks for a gang, or runs all its indexes at once, as ranks do; else None."""
+    has_gang = spec.at("scheduling", "schedulingPolicy").fields.get("gang") is not None
+    is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)
+    return has_gang or (spec.text("completionMode") == "Indexed" and not is_sweep) or None
 
 
 def _count_failed_indexes(status: ManifestSection) -> int:
@@ -143,7 +150,6 @@ class BatchJobReader(JobReader):
         manager, ready = spec.non_default_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
         role = spec.build_pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
-        is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
             (
                 role._replace(
@@ -162,7 +168,7 @@ class BatchJobReader(JobReader):
             operator_status=runs if manager and 0 < number <= ready else None,
             blocked=status.first_true_condition(self.controller, "SchedulingBlocked"),
             failed_pods=status.number("failed", 0),
-            enough_to_work=1 if is_sweep else None,
+            pods_need_each_other=_do_pods_need_each_other(spec),
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
@@ -213,6 +219,7 @@ class CronJobReader(JobReader):
             suspended=spec.path_if_true("suspend"),
             zero=job.path_if_zero("parallelism"),
             makes={BatchJobReader.declared.name: 1},
+            pods_need_each_other=_do_pods_need_each_other(job),
         )
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:

@@ -91,14 +91,14 @@ class KueueSnapshot:
     def job_of(self, key: str) -> Ref:
         """Return the job that owns the Workload `key`, or else the Workload itself."""
         if key not in self._jobs:
-            case, group = self._case, self._group_of(key)
+            case, group = self._case, self.group_of(key)
             ref = None if group is None else case.job_of(group)
             own = Ref.parse(f"{KUEUE_WORKLOAD.kind.name}/{key}")
             self._jobs[key] = own if ref is None or ref.kind in SCHEDULED_KINDS else ref
         return self._jobs[key]
 
     def pods_of(self, key: str) -> tuple[Pod, ...]:
-        if (group := self._group_of(key)) is None:
+        if (group := self.group_of(key)) is None:
             return ()
         if key not in self._pods:
             case = self._case
@@ -107,7 +107,7 @@ class KueueSnapshot:
             self._pods[key] = view_of(case.state, case.manifests_at, ref, makers).pods
         return self._pods[key]
 
-    def _group_of(self, key: str) -> Group | None:
+    def group_of(self, key: str) -> Group | None:
         groups = self._case.state.groups
         group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
         return group if group is not None and group.foreign else None

@@ -1,1 +1,1 @@
-"""The jobs that a job waits for, and whether waiting for them can help. Start with `blocking_jobs.py`."""
+"""Which other jobs will end, and which are stalled. Start with `ending_jobs.py`."""

@@ -1,8 +1,7 @@
-"""Detects stalled jobs, for which waiting is in vain: they have ended, have no owner, or cannot start."""
+"""Detects stalled jobs, for which waiting is in vain: they have ended, have no owner, or cannot start up."""
 
 import shlex
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import structs
@@ -10,13 +9,13 @@ from msgspec import structs
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
-from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.headline import sort_headline_first
-from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, join_first_few, refs_in
+from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
@@ -28,10 +27,7 @@ from ganger.why.case.kueue.stored import (
     is_workload_admitted,
     stored_workload_manifest,
 )
-from ganger.why.checks.common.free_room import can_run_pods_in_turn
 from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_remedy
-from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
-from ganger.why.checks.outlook import classify_waiting_or_stuck
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 from ganger.worker.object_views import record_of
@@ -39,8 +35,6 @@ from ganger.worker.object_views import record_of
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
 _CLEANUP_US: Final = 60 * SECOND
 """The time that controllers get to clean up after a job."""
-_MOST_CHECKED: Final = 8
-"""For one answer, the checks of all stages run on at most this many other jobs."""
 _DEADLOCKS: Final = (Code.SCHEDULING_DEADLOCK, Code.CREATION_DEADLOCK)
 _CRASHES: Final = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 _MANY_RESTARTS: Final = 6
@@ -51,46 +45,39 @@ class StalledJob(NamedTuple):
     """A job that uses resources and will not end until someone acts; `clause` gives the reason.
 
     `deletion` is the remedy that deletes it, `inquiry` the remedy to investigate it or its controller.
-    `has_time_limit` is True if a timeout will end it eventually.
     """
 
     job: Ref
     clause: Phrase
     deletion: Remedy | None
     inquiry: Remedy | None = None
-    has_time_limit: bool = False
-
-
-def should_examine_other_jobs(case: Case) -> bool:
-    """Return True if other jobs are checked for stalls: only in a detailed answer on one real job.
-
-    Those jobs are checked at level 0, which prevents recursion.
-    """
-    is_single = case.level > 0 and case.shared is None and case.forked_at is None
-    return is_single and case.state.observed is not None
 
 
 def diagnose_stalled_job(case: Case, ref: Ref) -> StalledJob | None:
     """Return why another job is stalled; None if it may end by itself, or if that is unknown.
 
-    `ref` is a job, a Pod, a group or a Workload of Kueue. It is examined once for each Case.
+    `ref` is a job, a Pod, a group or a Workload of Kueue. It is examined once for each State.
     """
-    return case.cached(_StallDetector).diagnose(ref) if should_examine_other_jobs(case) else None
+    return case.for_other_job(ref).cached(_diagnose_stall) if job_exists(case, ref) else None
 
 
 def edits_simulating_job_end(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
     """Return the edits that delete the jobs' Pods, groups and Workloads, to simulate their end."""
     edits: list[Edit] = []
-    for other in (case.for_other_job(ref) for ref in jobs if _job_exists(case, ref)):
+    for other in (case.for_other_job(ref) for ref in jobs if job_exists(case, ref)):
         edits += (DeleteObject(POD.name, pod.key) for pod in other.job.pods)
-        own = {pod.key for pod in other.job.pods}
-        for root in other.job.groups:
-            if own.issuperset(pod.key for pod in case.state.bound_pods_below(root.kind, root.key)):
-                groups = reversed(list(case.state.forest.tree(root).groups()))
-                edits += (DeleteObject(group.kind, group.key) for group in groups)
-        if (workload := _unfinished_workload(other)) is not None:
+        edits += (DeleteObject(group.kind, group.key) for group in own_groups_of(other))
+        if (workload := unfinished_workload(other)) is not None:
             edits.append(DeleteObject(KUEUE_WORKLOAD.name, workload.key))
     return tuple(edits)
+
+
+def own_groups_of(case: Case) -> Iterator[Group]:
+    """Yield the job's groups, children first, unless they have bound Pods of other jobs."""
+    own = {pod.key for pod in case.job.pods}
+    for root in case.job.groups:
+        if own.issuperset(pod.key for pod in case.state.bound_pods_below(root.kind, root.key)):
+            yield from reversed(list(case.state.forest.tree(root).groups()))
 
 
 def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
@@ -103,7 +90,7 @@ def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
     if pods := list(filter(is_active, case.job.pods)):
         left = (*_list_pod_names(pods), f" {by_count(len(pods), 'is', 'are')} left over")
         return StalledJob(case.ref, (*has_ended, *left), _delete_pods_remedy(case, pods))
-    if (workload := _unfinished_workload(case)) is not None and not case.job.bound:
+    if (workload := unfinished_workload(case)) is not None and not case.job.bound:
         return _diagnose_leftover_workload(case, workload, (*has_ended, workload, " is left over"))
     return None
 
@@ -113,7 +100,7 @@ def diagnose_orphan_workload(case: Case) -> StalledJob | None:
 
     A Workload that a user has made in advance has no owner either, but it lacks the label with the job's uid.
     """
-    if (workload := _unfinished_workload(case)) is None or any(map(is_active, case.job.pods)):
+    if (workload := unfinished_workload(case)) is None or any(map(is_active, case.job.pods)):
         return None
     metadata = (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]
     if not metadata.get("ownerReferences") and _JOB_UID in (metadata.get("labels") or {}):
@@ -127,13 +114,13 @@ def diagnose_orphan_workload(case: Case) -> StalledJob | None:
 
 def _diagnose_ownerless_workload(case: Case) -> StalledJob | None:
     """Return a StalledJob for a hand-made Workload without owner or Pods. No deletion is suggested."""
-    if case.job.pods or (workload := _unfinished_workload(case)) is None:
+    if case.job.pods or (workload := unfinished_workload(case)) is None:
         return None
     is_new = any(case.now - group.created_us < _CLEANUP_US for group in case.job.groups)
     if is_new or (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"].get("ownerReferences"):
         return None
     inquiry = Remedy(
-        kind="repairOtherJob",
+        kind=Fix.REPAIR_OTHER_JOB,
         phrase=("find out who has created ", workload, ", and whether it is still needed"),
         subjects=(workload.subject,),
     )
@@ -148,42 +135,18 @@ def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> St
     return StalledJob(case.ref, clause, _delete_workload_remedy(workload), inquiry)
 
 
-class _StallDetector:
-    def __init__(self, case: Case) -> None:
-        self._case, self._checked = replace(case, level=0), 0
-        self._own = {pod.key for pod in case.job.pods}
-        self._known: dict[Ref, StalledJob | None] = {}
-
-    def diagnose(self, ref: Ref) -> StalledJob | None:
-        if ref not in self._known:
-            self._known[ref] = self._diagnose_uncached(replace(self._case, ref=ref))
-        return self._known[ref]
-
-    def _diagnose_uncached(self, other: Case) -> StalledJob | None:
-        if other.ref == self._case.ref or not _job_exists(other, other.ref):
-            return None
-        if not self._own.isdisjoint(pod.key for pod in other.job.pods):
-            return None
-        if (
-            found := diagnose_ended_job_leftovers(other)
-            or diagnose_orphan_workload(other)
-            or _diagnose_ownerless_workload(other)
-        ):
-            return found
-        if _is_making_progress(other) or self._checked >= _MOST_CHECKED:
-            return None
-        self._checked += 1
-        cause = _persistent_main_cause(other.with_foreign_pods_queued())
-        if cause is None or any(map(self._is_own_job, refs_in([cause.summary]))):
-            return None  # a deadlock has its own finding
-        return _diagnose_unstartable_job(other, cause)
-
-    def _is_own_job(self, ref: Ref) -> bool:
-        pods = replace(self._case, ref=ref).job.pods if _job_exists(self._case, ref) else ()
-        return ref == self._case.ref or not self._own.isdisjoint(pod.key for pod in pods)
+def _diagnose_stall(case: Case) -> StalledJob | None:
+    if case.state.observed is None:
+        return None
+    found = diagnose_ended_job_leftovers(case) or diagnose_orphan_workload(case)
+    if (found := found or _diagnose_ownerless_workload(case)) or enough_pods_run(case):
+        return found
+    is_partly_running = case.job.pods_need_each_other is None and _has_running_pods(case)
+    cause = None if is_partly_running or not case.job.bound else _lasting_startup_fault(case)
+    return None if cause is None else describe_unstartable_job(case, cause)
 
 
-def _job_exists(case: Case, ref: Ref) -> bool:
+def job_exists(case: Case, ref: Ref) -> bool:
     return ref.kind not in SCHEDULED_KINDS or record_of(case.state, ref.kind, ref.key) is not None
 
 
@@ -196,7 +159,7 @@ def _is_job_deleted(case: Case) -> bool:
     return is_listed and all(case.now - group.created_us >= _CLEANUP_US for group in case.job.groups)
 
 
-def _unfinished_workload(case: Case) -> Ref | None:
+def unfinished_workload(case: Case) -> Ref | None:
     kind = KUEUE_WORKLOAD.kind.name
     found = (
         case.get(KUEUE_WORKLOAD, case.ref.name) if case.ref.kind == kind else stored_workload_manifest(case)
@@ -206,57 +169,30 @@ def _unfinished_workload(case: Case) -> Ref | None:
     return Ref(kind, case.ref.namespace, found["metadata"]["name"])
 
 
-def _is_making_progress(case: Case) -> bool:
-    """Whether the job has started, or runs Pods that do not need the other Pods."""
-    return enough_pods_run(case) or (
-        can_run_pods_in_turn(case) and _has_running_pods(case) and not _is_in_deadlock(case)
-    )
-
-
-def _is_in_deadlock(case: Case) -> bool:
-    (check,) = (each for each in checks_of(Stage.SCHEDULING) if Code.SCHEDULING_DEADLOCK in each.codes)
-    return any(check.run(case))
-
-
 def _has_running_pods(case: Case) -> bool:
     return any(is_pod_running(case, pod) for pod in case.job.bound)
 
 
-def _persistent_main_cause(case: Case) -> Finding | None:
-    """Return the job's main finding if it is proven not to pass with time; else None.
-
-    Absent Pods are no proof: they may be unread.
-    """
-    checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
-    findings = sort_headline_first(found for each in checks if each.applies(case) for found in each.run(case))
-    if not findings or classify_waiting_or_stuck(case, findings) is not Outlook.STUCK:
+def _lasting_startup_fault(case: Case) -> Finding | None:
+    """Return what keeps the job's bound Pods from running, if it is known not to pass with time."""
+    checks = (each for each in checks_of(Stage.STARTUP) if each.applies(case) and not each.is_last_resort)
+    main = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
+    if main is None or main.status is not Effect.BLOCKS:
         return None
-    main = findings[0]
-    match main.stage:
-        case Stage.SCHEDULING:
-            is_proved = main.code == Code.SCHEDULING_DEADLOCK or any(each.never for each in findings)
-            lasts = is_proved and not any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
-        case Stage.STARTUP if main.code in _CRASHES:
-            statuses = (stored_trouble_status(case.state, pod) or {} for pod in case.job.bound)
-            lasts = any(
-                each.restarts > _MANY_RESTARTS for status in statuses for each in container_reports(status)
-            )
-        case Stage.STARTUP:
-            # A Pod that has failed is replaced.
-            lasts = any(not is_pod_running(case, pod) for pod in case.job.bound)
-        case Stage.CREATION:
-            lasts = main.said is not None or main.code == Code.CREATION_DEADLOCK
-        case _:
-            lasts = main.stage is Stage.QUEUE
-    return main if lasts and main.is_blocking and main.agrees is not False else None
+    if main.code in _CRASHES:
+        statuses = (stored_trouble_status(case.state, pod) or {} for pod in case.job.bound)
+        lasts = any(each.restarts > _MANY_RESTARTS for one in statuses for each in container_reports(one))
+    else:  # a Pod that has failed is replaced
+        lasts = any(not is_pod_running(case, pod) for pod in case.job.bound)
+    return main if lasts else None
 
 
-def _diagnose_unstartable_job(case: Case, cause: Finding) -> StalledJob:
+def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
     why = Audience.for_tenant(ref.namespace).render(cause.summary)
     why += ", even if all other jobs end" if cause.never else ""
     inquiry = Remedy(
-        kind="repairOtherJob",
+        kind=Fix.REPAIR_OTHER_JOB,
         phrase=("find out why ", ref, " cannot start, and have it corrected"),
         subjects=(ref.subject,),
         commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
@@ -265,14 +201,12 @@ def _diagnose_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     is_deadlock = cause.code in _DEADLOCKS and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
-    if limit := _describe_job_time_limit(case):
+    if limit := describe_job_time_limit(case):
         why += f"; it stays until {limit}"
-    return StalledJob(
-        ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry, bool(limit)
-    )
+    return StalledJob(ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry)
 
 
-def _describe_job_time_limit(case: Case) -> str:
+def describe_job_time_limit(case: Case) -> str:
     """Name the timeout that will end an unstarted job (waitForPodsReady or its deadline); else empty."""
     if (
         is_workload_admitted(case)
@@ -295,10 +229,10 @@ def _delete_job_remedy(case: Case, *, does_no_work: bool) -> Remedy | None:
 
 def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
     """Return a remedy that deletes leftover Pods, or the whole job if a controller would recreate them."""
-    if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _unfinished_workload(case):
+    if not all(part.facts and part.facts.has_ended for part in case.job.parts) or unfinished_workload(case):
         return _delete_job_remedy(case, does_no_work=True)
     return Remedy(
-        kind="delete",
+        kind=Fix.DELETE,
         phrase=("delete ", *_list_pod_names(pods)),
         edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
         subjects=(case.ref.subject,),
@@ -309,7 +243,7 @@ def _delete_pods_remedy(case: Case, pods: Sequence[Pod]) -> Remedy | None:
 
 def _delete_workload_remedy(workload: Ref) -> Remedy:
     return Remedy(
-        kind="deleteObject",
+        kind=Fix.DELETE_OBJECT,
         phrase=("delete ", workload),
         edits=(DeleteObject(KUEUE_WORKLOAD.name, workload.key),),
         subjects=(workload.subject,),

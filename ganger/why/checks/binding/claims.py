@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Fix
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.volumes.facts import VolumeClaimFacts
@@ -53,7 +53,7 @@ class ClaimsNotReadyCheck(Check):
                     "cannot get a volume",
                     ((f"{_describe_provisioner(case, claim)} failed to create a volume",),),
                     untested_remedy(
-                        "fixVolume",
+                        Fix.FIX_VOLUME,
                         "check the StorageClass, its provisioner and the storage's quota",
                         describe,
                     ),
@@ -85,7 +85,7 @@ class ClaimsNotReadyCheck(Check):
             "cannot be bound before volumes or devices are ready",
             ((awaited,),),
             untested_remedy(
-                "wait", "wait; if it takes minutes, check that the provisioner or the driver runs"
+                Fix.WAIT, "wait; if it takes minutes, check that the provisioner or the driver runs"
             ),
             status=Effect.WAITS,
         )

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import parse_bind_failure
@@ -73,7 +73,9 @@ class FailedBindingCheck(Check):
             self.codes[0],
             "could not be bound",
             ((f"a node was chosen, but {why}",),),
-            untested_remedy("fixBinding", remedy) if remedy else (_read_scheduler_log_remedy(case, quote),),
+            untested_remedy(Fix.FIX_BINDING, remedy)
+            if remedy
+            else (_read_scheduler_log_remedy(case, quote),),
             quote,
             Effect.BLOCKS if failure.is_denied else Effect.WAITS,
         )
@@ -81,4 +83,4 @@ class FailedBindingCheck(Check):
 
 def _read_scheduler_log_remedy(case: Case, said: Quoted) -> Remedy:
     when = "" if case.cached(time_without_progress_us) else _RETRY_PREFIX
-    return replace(read_program_log_remedy(case, scheduler_component(said.by), when), kind="fixBinding")
+    return replace(read_program_log_remedy(case, scheduler_component(said.by), when), kind=Fix.FIX_BINDING)

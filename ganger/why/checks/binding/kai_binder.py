@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
@@ -110,7 +110,9 @@ def _bind_request_creation_time(request: Mapping[str, Any]) -> int:
 def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
     check = check_program_runs_remedy(case, ClusterComponent("KAI's binder", OperatorSignature("binder")))
-    check = replace(check, kind="startBinder", commands=check.commands if check.subjects else (_FIND_BINDER,))
+    check = replace(
+        check, kind=Fix.START_BINDER, commands=check.commands if check.subjects else (_FIND_BINDER,)
+    )
     return PodFault(
         UnboundByKaiBinderCheck.codes[1],
         "got a node from KAI's scheduler, but no binding from its binder",
@@ -126,7 +128,7 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
     is_lasting = error.last - error.since > _BINDER_TIMEOUT_US or (failure is not None and failure.is_denied)
     why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
     remedies = untested_remedy(
-        "fixBinding", "fix what the binder reports; its log has more details", _FIND_BINDER
+        Fix.FIX_BINDING, "fix what the binder reports; its log has more details", _FIND_BINDER
     )
     if found := _RESERVATION_POD_PATTERN.search(error.message):
         reserver, is_lasting = Ref.parse(f"Pod/{found[1]}"), True
@@ -134,7 +136,7 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
         why = ("KAI's binder reserves a shared GPU with ", reserver, ", which did not start", state)
         remedy = ("make KAI's reservation Pods start: see the Events of ", reserver)
         remedies = (
-            Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on_object("describe", reserver),)),
+            Remedy(kind=Fix.FIX_BINDING, phrase=remedy, commands=(kubectl_on_object("describe", reserver),)),
         )
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
     return PodFault(UnboundByKaiBinderCheck.codes[0], "could not be bound", (why,), remedies, error, status)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Stage
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.jobs.owners import owning_job_of
@@ -45,7 +45,7 @@ class GangBelowMinimumCheck(Check):
                 ("it is retried before other gangs of its priority",),
             ),
             remedies=untested_remedy(
-                "deleteMembers", "to free the nodes meanwhile, suspend or delete the job"
+                Fix.DELETE_MEMBERS, "to free the nodes meanwhile, suspend or delete the job"
             ),
             results_from=("binding.failed",),
         )
@@ -72,6 +72,6 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
         status=status,
         summary=_SUMMARY,
         clauses=((has,), (why,)),
-        remedies=untested_remedy("nextStep", step),
+        remedies=untested_remedy(Fix.NEXT_STEP, step),
         results_from=(Stage.STARTUP,),
     )

@@ -1,26 +1,17 @@
 """The jobs and the finding of a deadlock, over nodes or over a ResourceQuota."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from msgspec import structs
 
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import OperatorProgress
-from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.why.case.job_edits import delete_jobs_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
-
-SERVICE_KINDS: Final = {
-    "DaemonSet",
-    "ReplicationController",
-    *kind_names(each for each in READERS if each.has_lone_replicas),
-}
-"""The Pods of these kinds do not wait for each other."""
 
 
 def deadlock_finding(
@@ -47,13 +38,15 @@ def deadlock_finding(
         ),
         remedies=(
             _delete_victims_remedy(victims),
-            *untested_remedy("useGangs", "schedule these jobs as gangs, so that none starts in part"),
+            *untested_remedy(Fix.USE_GANGS, "schedule these jobs as gangs, so that none starts in part"),
         ),
     )
 
 
-def _may_work_with_partial_pods(job: JobView) -> bool:
+def may_work_with_some_pods(job: JobView) -> bool:
     """Return True if the job may do useful work while only some of its Pods run."""
+    if not job.pods_need_each_other:
+        return True
     if (facts := job.parts[0].facts if job.parts else None) is None:
         return job.ref.kind == "StatefulSet"
     running = sum(pod.phase == "Running" for pod in job.bound)
@@ -62,7 +55,7 @@ def _may_work_with_partial_pods(job: JobView) -> bool:
 
 def is_idle_until_all_pods_run(job: JobView) -> bool:
     """Return True if the job has bound Pods that seem unable to work or end until all its Pods run."""
-    if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work_with_partial_pods(job):
+    if not job.bound or may_work_with_some_pods(job):
         return False
     return not any(
         pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)

@@ -5,7 +5,6 @@ Only requests, taints and node selectors count. Other rules can only make the ro
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from copy import copy
 
 import numpy as np
 
@@ -14,17 +13,16 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
-from ganger.domain.nodes.node_columns import AmountArray, Mask
+from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
-from ganger.domain.state.asks import count_missing_pods, demand_of
+from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.refused_entities import Demand
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
-from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.explaining.topology_domains import domain_noun
@@ -61,13 +59,6 @@ class FreeRoom:
 
     def exclude_nodes(self, nodes: Iterable[str]) -> None:
         self._free_per_node(PODS)[[self._rows[node] for node in nodes]] = 0
-
-    def without_nodes(self, excluded: Mask) -> "FreeRoom":
-        """Return a copy in which no Pod fits on the `excluded` nodes."""
-        room = copy(self)
-        room._free = {resource: free.copy() for resource, free in self._free.items()}
-        room._free_per_node(PODS)[excluded] = 0
-        return room
 
     def count_fitting_pods(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """Return an upper bound on the Pods that fit. `only` limits the test to one resource.
@@ -129,16 +120,22 @@ def _count_by_shape(pods: Iterable[Pod]) -> Counter[PodShape]:
     return Counter(pod.spec.shape for pod in pods)
 
 
-# Whether a job would fit if all other jobs ended. The metrics and the first line of `why` go by this.
-#
-# The places on empty nodes are an upper bound: each shape of Pod is counted alone, and by requests, taints
-# and selectors only. So too few places prove that the job cannot fit, while an attempt that fails proves
-# nothing.
+def exceeds_empty_nodes(job: JobView, state: State, pods: Sequence[Pod], group: Group | None) -> bool:
+    """Return True if the job's minimum does not fit even on empty nodes. `pods` of `group` are tried.
 
-
-def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
-    """Return True if even on empty nodes the gang's minimum (without a gang: one Pod) does not fit."""
-    if group is None or group.kind != POD_GROUP or group.parent is not None:
+    Each shape of Pod is counted alone, and by requests, taints and selectors only. So too few places prove
+    that the job cannot fit, while an attempt that fails proves nothing.
+    """
+    if not (job.groups or job.missing) and job.needed and job.needs_room_for_all and group is None:
+        bound = [pod for pod in job.bound if pod.deletion is None]
+        if _too_few_fit_on_empty_nodes(state, job.pending, job.needed - len(bound), bound):
+            return True
+    if (
+        group is None
+        or group.kind != POD_GROUP
+        or group.parent is not None
+        or job.pods_need_each_other is None
+    ):
         return _too_few_fit_on_empty_nodes(state, pods, 1, ()) or bool(
             describe_oversized_group(state, pods, group)
         )
@@ -150,7 +147,7 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
         own = [pod for pod in pods if pod.key in needed]
         if _too_few_fit_on_empty_nodes(state, own, len(own), bound):
             return True
-    return _too_few_fit_on_empty_nodes(state, pods, max(group.min_count - len(bound), 1), bound, key)
+    return _too_few_fit_on_empty_nodes(state, pods, max(state.count_missing_pods(group), 1), bound, key)
 
 
 def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
@@ -161,7 +158,7 @@ def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | N
     room = FreeRoom(state, is_empty=True)
 
     def describe_obstacle(tree: Tree) -> Phrase:
-        part, needed = tree.group, count_missing_pods(state, tree)
+        part, needed = tree.group, state.count_missing_pods(tree.group)
         obstacles = list(filter(None, map(describe_obstacle, tree.children)))
         if len(tree.children) - len(obstacles) < part.min_count and obstacles:
             return obstacles[0]
@@ -212,33 +209,6 @@ def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobVi
         return frozenset()
     # Running Pods retain their requests.
     return SHRINKING_KINDS - {"lowerRequest"} if job.bound else SHRINKING_KINDS
-
-
-def can_run_pods_in_turn(case: Case) -> bool:
-    """Return True if the job's Pods can run in turn, as in a batch Job or a rolling update."""
-    job = case.job
-    return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas_without_surge != job.wanted)
-
-
-def _is_batch_job(part: JobPart) -> bool:
-    """Return True for Kubernetes' Job and CronJob. Volcano has a kind Job, too."""
-    return part.ref.kind in ("Job", "CronJob") and (
-        part.declared is None or part.declared.kind.group == "batch"
-    )
-
-
-def is_non_indexed_batch_job(part: JobPart) -> bool:
-    """Return True for a batch Job without indexes: its Pods cannot address each other."""
-    return _is_batch_job(part) and (part.manifest or {}).get("spec", {}).get("completionMode") != "Indexed"
-
-
-def non_gang_job_never_fits(case: Case) -> bool:
-    """Return True if a job without a PodGroup needs more Pods at once than even empty nodes can fit."""
-    job = case.job
-    if not job.parts or job.groups or job.missing or job.needed is None or can_run_pods_in_turn(case):
-        return False
-    bound = [pod for pod in job.bound if pod.deletion is None]
-    return _too_few_fit_on_empty_nodes(case.state, job.pending, job.needed - len(bound), bound)
 
 
 def fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:

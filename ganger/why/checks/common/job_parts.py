@@ -9,6 +9,7 @@ from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
@@ -99,7 +100,7 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
 
 
 def set_field_remedy(
-    kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object
+    kind: RemedyKind, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object
 ) -> Remedy:
     """Return a remedy that sets one field of a job object. The object must have been read."""
     assert part.declared is not None
@@ -128,7 +129,7 @@ def has_generic_status(part: JobPart) -> bool:
 def kubectl_describe_remedy(part: JobPart, *phrase: str) -> Remedy:
     group = "" if part.declared is None else part.declared.kind.group
     return Remedy(
-        kind="checkController",
+        kind=Fix.CHECK_CONTROLLER,
         phrase=phrase,
         commands=(kubectl_on_object("describe", part.ref, group=group),),
     )

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Quoted, Remedy
+from ganger.domain.findings.finding import Fix, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube import node_facts
 from ganger.domain.kube.wording import by_count, first_few
@@ -77,7 +77,7 @@ def is_pod_running_well(case: Case, pod: Pod) -> bool:
 
 def read_pod_log_remedy(pod: Pod) -> Remedy:
     return Remedy(
-        kind="readLogs",
+        kind=Fix.READ_LOGS,
         phrase=("read the log of ", Ref.parse(pod.subject)),
         subjects=(pod.subject,),
         commands=(kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),),
@@ -134,9 +134,9 @@ def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
     # A simulated kubelet stops every Pod.
     if state.observed is None and all(pod.has_finalizers for pod in pods):
         phrase = ("check the finalizers of ", RefList.of(*(pod.subject for pod in pods)))
-        return (Remedy(kind="checkPod", phrase=phrase),)
+        return (Remedy(kind=Fix.CHECK_POD, phrase=phrase),)
     look = f"check the kubelet and the container runtime of {first_few(nodes)}"
     if all(is_node_unreachable(state, node) for node in nodes):
         look = f"bring {first_few(nodes)} back; {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
-    return untested_remedy("repairNode", look, *commands)
+    return untested_remedy(Fix.REPAIR_NODE, look, *commands)

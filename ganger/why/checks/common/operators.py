@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
@@ -155,7 +155,7 @@ def _diagnose_absent_operator(case: Case, operator: OperatorSignature) -> _Diagn
         clause = f"no Pod is named like {name}"
     step = f"install {name}; if it runs under another name or outside the cluster, its log may tell more"
     look = kubectl("get", "deployments", "-A")
-    return _Diagnosis([(clause,)], [Remedy(kind="checkController", phrase=(step,), commands=(look,))])
+    return _Diagnosis([(clause,)], [Remedy(kind=Fix.CHECK_CONTROLLER, phrase=(step,), commands=(look,))])
 
 
 def _diagnose_installed_operator(
@@ -176,7 +176,7 @@ def _diagnose_installed_operator(
         )
         watched = Private(ref, names, "other namespaces")
         widen = Remedy(
-            kind="watchNamespace",
+            kind=Fix.WATCH_NAMESPACE,
             phrase=("make ", ref, f" watch namespace {place}, or submit the job where it watches"),
         )
         return _Diagnosis([*clauses, ("that operator watches only ", watched)], [widen, *remedies])
@@ -218,7 +218,7 @@ def _diagnose_podless_operator(case: Case, installation: _Installation) -> _Diag
 
 
 def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosis:
-    remedy = Remedy(kind="checkController", phrase=(step, ref), commands=(command,))
+    remedy = Remedy(kind=Fix.CHECK_CONTROLLER, phrase=(step, ref), commands=(command,))
     return _Diagnosis([(ref, _BY_NAME, state)], [remedy])
 
 

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
@@ -73,7 +74,7 @@ def describe_pod_count(case: Case, count: int) -> str:
     return "it" if case.ref.kind == "Pod" and count >= total else its_pods_clause(count, total)
 
 
-def untested_remedy(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
+def untested_remedy(kind: RemedyKind, text: str, *commands: str) -> tuple[Remedy, ...]:
     """Return a tuple with one remedy that cannot be tested on a copy of the cluster."""
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
 

@@ -7,7 +7,7 @@ import re
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Finding, Quoted, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Fix, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -107,7 +107,7 @@ def _program_log_remedy(case: Case, program: ClusterComponent, with_log: str, wi
     pod = _find_program_pod(case, program)
     logs = kubectl_logs_command(pod) if pod else program.usual_logs
     return Remedy(
-        kind="checkController",
+        kind=Fix.CHECK_CONTROLLER,
         phrase=(with_log if logs else without_log,),
         subjects=(pod.subject,) if pod else (),
         commands=(logs or kubectl("get", "pods", "-A"),) if case.state.observed is not None else (),

@@ -9,8 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Configure
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.harm import USE_GPU_POLICY
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
@@ -90,12 +89,12 @@ def _circular_wait_finding(
         way_out = "use --policy gpu: it binds the first Pods where the others would fit"
         document = dump_configuration(replace(case.state.config, gpu=GpuPolicy()))
         edits = (Configure(document),) if case.state.schedules else ()
-        remedies.append(Remedy(kind=USE_GPU_POLICY, phrase=(way_out,), edits=edits))
+        remedies.append(Remedy(kind=Fix.USE_POLICY_GPU, phrase=(way_out,), edits=edits))
     if order.way_out:
-        remedies.append(Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}")))
+        remedies.append(Remedy(kind=Fix.CHANGE_ORDER, phrase=("submit ", ordered, f" {order.way_out}")))
     remedies.append(
         Remedy(
-            kind="fixMinimum",
+            kind=Fix.FIX_MINIMUM,
             phrase=(f"give the gang a minimum of {first}, so that the others are placed one by one",),
         )
     )

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.jobs.reader import JobPart
@@ -81,7 +81,7 @@ def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -
     assert top.facts is not None
     summary = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
     if path := top.facts.suspended:
-        resume = set_field_remedy("resume", ("resume ", top.ref), top, path, old=True, new=False)
+        resume = set_field_remedy(Fix.RESUME, ("resume ", top.ref), top, path, old=True, new=False)
         finding = _missed_runs_finding(
             summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=())
         )
@@ -116,7 +116,7 @@ def _zero_deadline_finding(top: JobPart, summary: str) -> Finding:
 
 def _remove_deadline_remedy(top: JobPart) -> Remedy:
     return Remedy(
-        kind="changeSchedule",
+        kind=Fix.CHANGE_SCHEDULE,
         phrase=(f"remove {_DEADLINE} from ", top.ref, "; a missed run then starts at once"),
         subjects=(top.ref.subject,),
         commands=(kubectl_set_field(top.ref, ("spec", _DEADLINE), None, group="batch"),),
@@ -128,12 +128,13 @@ def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding
         summary,
         ("its concurrencyPolicy is Forbid, and ", job, " has not ended"),
         Remedy(
-            kind="checkJob",
+            kind=Fix.CHECK_JOB,
             phrase=("find out why ", job, " takes so long; the runs go on when it ends"),
             commands=(kubectl_on_object("describe", job, group="batch"),),
         ),
         Remedy(
-            kind="changeTemplate", phrase=("if runs may overlap, set concurrencyPolicy: Allow in ", top.ref)
+            kind=Fix.CHANGE_TEMPLATE,
+            phrase=("if runs may overlap, set concurrencyPolicy: Allow in ", top.ref),
         ),
     )
     later = tuple(stage for stage in Stage if stage is not Stage.CONTROLLER)
@@ -142,7 +143,7 @@ def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding
 
 def _controller_warning_finding(top: JobPart, summary: str, said: Quoted) -> Finding:
     heed = replace(
-        kubectl_describe_remedy(top, "remove the cause that the warning names"), kind="readWarning"
+        kubectl_describe_remedy(top, "remove the cause that the warning names"), kind=Fix.READ_WARNING
     )
     found = _missed_runs_finding(
         summary, ("its controller cannot create a Job, and has warned of that",), heed
@@ -169,14 +170,14 @@ def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summar
         finding = replace(finding, status=status, remedies=(*finding.remedies, _remove_deadline_remedy(top)))
     elif "concurrencyPolicy" not in spec:  # an API server always sets it, but older records dropped it
         clauses.append((f"its concurrencyPolicy and {_DEADLINE} were not read",))
-        finding = replace(finding, is_used_by_others=None)
+        finding = replace(finding, is_unmodelled=True)
     return with_operator_diagnosis(case, replace(finding, clauses=tuple(clauses)))
 
 
 def _schedule_never_fires_finding(top: JobPart) -> Finding:
     assert top.manifest is not None
     clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
-    change = Remedy(kind="changeSchedule", phrase=("correct the schedule of ", top.ref))
+    change = Remedy(kind=Fix.CHANGE_SCHEDULE, phrase=("correct the schedule of ", top.ref))
     return replace(_missed_runs_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
 
 
@@ -224,6 +225,6 @@ class CronJobHasNoJobCheck(Check):
             clauses=tuple(clauses),
             said=next(iter(case.kube_events_about(top.uid)), None),
             remedies=(
-                Remedy(kind="runNow", phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
+                Remedy(kind=Fix.RUN_NOW, phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
             ),
         )

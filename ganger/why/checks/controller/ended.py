@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
@@ -91,7 +91,7 @@ def _restarting_finding(case: Case, part: JobPart) -> Finding:
     elif leaving:
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
         remedies = (
-            Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on_object("describe", refs[0]),)),
+            Remedy(kind=Fix.CHECK_POD, phrase=phrase, commands=(kubectl_on_object("describe", refs[0]),)),
         )
     return Finding(
         code="controller.restarts",
@@ -115,7 +115,7 @@ def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
             ),
         ),
         said=said if said.message else None,
-        remedies=(Remedy(kind="resume", phrase=("resume ", part.ref), commands=(facts.resume,)),),
+        remedies=(Remedy(kind=Fix.RESUME, phrase=("resume ", part.ref), commands=(facts.resume,)),),
         results_from=(Stage.STARTUP,),
     )
 
@@ -147,7 +147,7 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
         clauses=tuple(clauses),
         said=quote,
-        remedies=(Remedy(kind="resubmit", phrase=phrase, commands=() if unplaced else logs),),
+        remedies=(Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=() if unplaced else logs),),
         results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
 
@@ -169,7 +169,7 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
             detail,
         ),
         said=quote,
-        remedies=(Remedy(kind="resubmit", phrase=(remedy,)),),
+        remedies=(Remedy(kind=Fix.RESUBMIT, phrase=(remedy,)),),
         results_from=(Stage.STARTUP,) if quote else (),
     )
 
@@ -230,5 +230,5 @@ class JobDeletedCheck(Check):
                 status=Effect.BLOCKS,
                 summary=("it is deleted",),
                 clauses=((case.ref, f" was deleted at {when}"),),
-                remedies=(Remedy(kind="resubmit", phrase=("submit it again",)),),
+                remedies=(Remedy(kind=Fix.RESUBMIT, phrase=("submit it again",)),),
             )

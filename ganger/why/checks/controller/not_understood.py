@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.advising.unread_kinds import find_forbidden_kind, unread_kinds_hint
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.why.case.case import Case
@@ -16,7 +16,7 @@ from ganger.why.checks.controller.ended import job_deletion_time
 from ganger.why.checks.started import runs_under_other_controller
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
-_CORRECT_KIND: Final = Remedy(kind="nextStep", phrase=("compare the job with the paths in its JobKind",))
+_CORRECT_KIND: Final = Remedy(kind=Fix.NEXT_STEP, phrase=("compare the job with the paths in its JobKind",))
 
 
 class UnreadOrUnparsedJobCheck(Check):
@@ -124,5 +124,5 @@ class MissingTemplateSourceCheck(Check):
                 status=Effect.BLOCKS if is_known else Effect.UNKNOWN,
                 summary=(ref, " does not exist" if is_known else " was not read"),
                 clauses=(("the job takes the templates of its Pods from that object",),),
-                remedies=(Remedy(kind="createObject", phrase=advice, subjects=(ref.subject,)),) * is_known,
+                remedies=(Remedy(kind=Fix.CREATE_OBJECT, phrase=advice, subjects=(ref.subject,)),) * is_known,
             )

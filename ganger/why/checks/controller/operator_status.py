@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
@@ -87,7 +87,7 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
             clauses.append(
                 (other, " lacks a node for ", *join_first_few((Ref.parse(pod.subject),) for pod in pending))
             )
-        remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
+        remedies = (Remedy(kind=Fix.ASK_ABOUT, phrase=("ask why ", other, " has not started")),)
     summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
     refusal = status.said and parse_creation_refusal(status.said)
     if status.is_fault:
@@ -113,7 +113,7 @@ def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
         else ()
     )
     when = remedy_prefix_unless_stalled(case, probe and probe[1], "if the probe goes on failing, ")
-    remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)
+    remedy = Remedy(kind=Fix.FIX_PROBE, phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
         code=Code.CONTROLLER_NOT_READY,
         status=Effect.WAITS,

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
@@ -85,7 +85,7 @@ class PodsNotCreatedCheck(Check):
             and warning.last >= max((pod.created_us for pod in job.pods), default=0)
         ):
             heed = replace(
-                kubectl_describe_remedy(top, "remove the cause that the warning names"), kind="readWarning"
+                kubectl_describe_remedy(top, "remove the cause that the warning names"), kind=Fix.READ_WARNING
             )
             yield Finding(
                 code=Code.CONTROLLER_WARNS,

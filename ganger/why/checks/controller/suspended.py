@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Topic
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.domain.kube.wording import by_count
 from ganger.domain.workloads.jobs.manifests import format_path
@@ -52,9 +52,9 @@ class SuspendedCheck(Check):
             return
         is_top = part is case.job.parts[0]
         names: Phrase = join_first_few((each.ref,) for each, _ in suspended)
-        resumes = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in suspended]
-        follow = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in others]
-        remedy = set_field_remedy("resume", ("resume ", *names), part, path, old=True, new=False)
+        resumes = [set_field_remedy(Fix.RESUME, (), each, at, old=True, new=False) for each, at in suspended]
+        follow = [set_field_remedy(Fix.RESUME, (), each, at, old=True, new=False) for each, at in others]
+        remedy = set_field_remedy(Fix.RESUME, ("resume ", *names), part, path, old=True, new=False)
         assert part.reader is not None
         can_be_queued = part.reader.can_be_queued
         can_test = case.job.wanted is not None or not has_generic_status(part)  # else its Pods are not known
@@ -106,7 +106,7 @@ class ScaledToZeroCheck(Check):
             clauses=((f"{field} of ", top.ref, " is 0, so it wants no Pod"),),
             remedies=(
                 set_field_remedy(
-                    "scale", (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1
+                    Fix.SCALE, (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1
                 ),
             ),
         )

@@ -6,7 +6,7 @@ from ganger.domain.creation.limit_ranges import BrokenBound, broken_bounds
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.workloads.creation.missing_pods import MissingPods
@@ -85,7 +85,7 @@ def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
 
     field = f"{broken.rule}.{broken.resource} of "
     return Remedy(
-        kind="changeLimitRange",
+        kind=Fix.CHANGE_LIMIT_RANGE,
         phrase=(f"set {field}", ref, f" to {value}") if value else (f"remove {field}", ref),
         edits=(ChangeObject(ref.kind, ref.key, set_or_remove_bound),),
         subjects=(ref.subject,),

@@ -6,7 +6,7 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import PutObject
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS
 from ganger.domain.state.unread_claims import never_read_kinds
@@ -50,7 +50,7 @@ def _missing_account_objection(case: Case, name: str) -> Objection:
     ref = Ref(SERVICE_ACCOUNT.name, case.ref.namespace, name)
     manifest = {"apiVersion": "v1", "kind": ref.kind, "metadata": {"namespace": ref.namespace, "name": name}}
     remedy = Remedy(
-        kind="createObject",
+        kind=Fix.CREATE_OBJECT,
         phrase=("create ", ref),
         edits=(PutObject(manifest),),
         subjects=(ref.subject,),
@@ -103,7 +103,7 @@ def _priority_class_exists(case: Case, name: str) -> bool:
 
 def _priority_class_objection(case: Case, name: str) -> Objection:
     ref = Ref(PRIORITY_CLASS.name, "", name)
-    create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
+    create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit_remedy(
         case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None)
     )
@@ -132,6 +132,6 @@ class MissingRuntimeClassCheck(TemplateCheck):
 
 def _runtime_class_objection(case: Case, name: str) -> Objection:
     ref = Ref(RUNTIME_CLASS.kind.name, "", name)
-    create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
+    create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit_remedy(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
     return Objection(((ref, " does not exist"),), (create, drop), name)

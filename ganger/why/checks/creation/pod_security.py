@@ -7,7 +7,7 @@ from ganger.domain.creation.pod_security import ENFORCE_LABEL, pod_security_viol
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.wording import first_few
@@ -82,7 +82,7 @@ def _lower_security_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
         manifest["metadata"].setdefault("labels", {})[ENFORCE_LABEL] = level
 
     return Remedy(
-        kind="changePodSecurity",
+        kind=Fix.CHANGE_POD_SECURITY,
         phrase=("lower the level of ", ref, f" to {level}, for all of its Pods"),
         edits=(ChangeObject(ref.kind, ref.key, set_enforce_label),)
         if record_of(case.state, ref.kind, ref.key)

@@ -22,7 +22,6 @@ from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
 from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
-from ganger.why.checks.common.free_room import is_non_indexed_batch_job
 from ganger.why.checks.creation.quota_usage import missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import CreationCheck
 
@@ -38,8 +37,7 @@ class _JobQuotaShare(NamedTuple):
 class QuotaDeadlockCheck(CreationCheck):
     """Partly created jobs each use the part of a ResourceQuota that the other jobs need.
 
-    Delete the named job, or raise the quota. The same kinds of job count as for `scheduling.deadlock`, but a
-    batch Job counts only if it is `Indexed`.
+    Delete the named job, or raise the quota. The same kinds of job count as for `scheduling.deadlock`.
     """
 
     codes = (Code.CREATION_DEADLOCK,)
@@ -68,7 +66,7 @@ def _is_idle_with_missing_pods(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_pod_count(job):
         return False
-    return not is_non_indexed_batch_job(top) and is_idle_until_all_pods_run(job)
+    return is_idle_until_all_pods_run(job)
 
 
 def _half_created_job_cases(case: Case) -> list[Case]:

@@ -20,7 +20,7 @@ from ganger.domain.creation.quotas import (
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
@@ -35,8 +35,7 @@ from ganger.domain.workloads.read_kinds.policies import (
     RESOURCE_QUOTA,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.blocking_jobs import with_quota_user_advice
-from ganger.why.checks.common.free_room import can_run_pods_in_turn
+from ganger.why.checks.awaited.quota_users import with_quota_user_advice
 from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
@@ -216,7 +215,6 @@ def _quota_exceeded_finding(
             for gap, share in shares.items()
         )
 
-    counts_ended_pods = any(gap.name == POD_OBJECTS for gap in gaps)
     finding = creation_refused_finding(
         case,
         Code.CREATION_QUOTA_EXCEEDED,
@@ -225,12 +223,8 @@ def _quota_exceeded_finding(
         refusal,
         agrees=agrees,
     )
-    finding = replace(
-        finding,
-        is_used_by_others=not counts_ended_pods and frees_enough_quota(jobs),
-        never=not (case.job.bound or can_run_pods_in_turn(case))
-        and any(gap.needed > gap.hard for gap in gaps),
-    )
+    needs_all = case.job.needs_room_for_all and not case.job.bound
+    finding = replace(finding, never=needs_all and any(gap.needed > gap.hard for gap in gaps))
     if finding.never and case.level and not of_parts:
         from ganger.why.case.job_edits import fewer_pods_remedy
 
@@ -240,16 +234,10 @@ def _quota_exceeded_finding(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
     if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_pod_count(case.job):
-        finding = (
-            with_quota_user_advice(case, finding, jobs, frees_enough_quota)
-            if finding.is_used_by_others
-            else finding
-        )
-        in_the_way = (
-            ()
-            if finding.is_used_by_others is not False or not case.level
-            else minimal_subset(jobs, frees_enough_quota)
-        )
+        if all(gap.name != POD_OBJECTS for gap in gaps):  # that also counts the Pods that have ended
+            finding = with_quota_user_advice(case, finding, jobs, frees_enough_quota)
+        can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in finding.remedies)
+        in_the_way = minimal_subset(jobs, frees_enough_quota) if case.level and not can_wait else ()
         return replace(finding, remedies=(*finding.remedies, *_remove_pods_remedies(in_the_way, users)))
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
@@ -284,12 +272,13 @@ def _quota_finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
         for name in hard
     )
     remedy = Remedy(
-        kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
+        kind=Fix.RAISE_QUOTA, phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
     finding = creation_refused_finding(
         case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal
     )
-    return replace(finding, is_used_by_others=all(requested.get(name, 0) <= hard[name] for name in hard))
+    never = any(requested.get(name, 0) > hard[name] for name in hard)
+    return replace(finding, never=never, is_unmodelled=not never)
 
 
 def _quota_ref(case: Case, name: str) -> Ref:
@@ -340,7 +329,7 @@ def raise_quotas_remedy(gaps: Sequence[QuotaShortage]) -> Remedy:
     steps = [(f"{gap.name} of ", gap.quota, f" to {raised[gap.quota][gap.name]}") for gap in gaps]
     only = gaps[0] if len(gaps) == 1 else None
     return Remedy(
-        kind="raiseQuota",
+        kind=Fix.RAISE_QUOTA,
         phrase=("raise ", *join_phrases(steps, " and ")),
         edits=tuple(map(edit_for_quota, raised)),
         subjects=tuple(quota.subject for quota in raised),
@@ -354,7 +343,7 @@ def _remove_pods_remedies(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iter
     """Yield the remedy to remove the Pods of `jobs`, which would use their quota for ever."""
     if jobs:
         yield Remedy(
-            kind="delete",
+            kind=Fix.DELETE,
             phrase=("remove the Pods of ", *join_first_few((job,) for job in jobs)),
             edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
             subjects=tuple(job.subject for job in jobs),

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import its_pods_clause
@@ -112,7 +112,7 @@ def awaits_controller_retry_findings(case: Case, refusal: CreationRefusal) -> It
     """Yield a finding if the cause of `refusal` is gone, but the Pods are still missing."""
     if case.forked_at is None and case.job.missing and not is_creation_deferred(case, refusal):
         wake = Remedy(
-            kind="retry",
+            kind=Fix.RETRY,
             phrase=("make its controller try at once",),
             commands=_trigger_reconcile_commands(case),
         )
@@ -149,13 +149,13 @@ def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], obj
     part, paths = case.job.parts[0], [pods.role.path for pods in pods_to_create(case).pods]
     edits = () if change is None else template_edits(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")
-    return Remedy(kind="changeTemplate", phrase=phrase, edits=edits, subjects=(part.ref.subject,))
+    return Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=phrase, edits=edits, subjects=(part.ref.subject,))
 
 
 def delete_policy_remedy(ref: Ref) -> Remedy:
     """Return a remedy to delete a LimitRange or ResourceQuota. It has no command, as there is no undo."""
     return Remedy(
-        kind="deletePolicy",
+        kind=Fix.DELETE_POLICY,
         phrase=("delete ", ref),
         edits=(DeleteObject(ref.kind, ref.key),),
         subjects=(ref.subject,),

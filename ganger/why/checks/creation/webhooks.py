@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_follower_pod_refusal
@@ -83,11 +83,11 @@ def _webhook_objection(
             "repair the server behind ",
             Ref("Service", service.get("namespace", ""), service.get("name", "")),
         )
-    remedies = [Remedy(kind="repairWebhook", phrase=repair)]
+    remedies = [Remedy(kind=Fix.REPAIR_WEBHOOK, phrase=repair)]
     if configuration is not None:
         phrase = ("delete ", configuration, ", if it is left over")
         # No command: its server may only be down, and other namespaces rely on it.
-        remedies.append(Remedy(kind="deletePolicy", phrase=phrase))
+        remedies.append(Remedy(kind=Fix.DELETE_POLICY, phrase=phrase))
     clause = (f"the API server could not call the webhook {refusal.name}",)
     return Objection((clause, *where), tuple(remedies))
 
@@ -105,7 +105,7 @@ class UnknownRefusalCheck(CreationCheck):
     def run(self, case: Case) -> Iterator[Finding]:
         if refusal := self.reported_refusal(case):
             clause = ("its controller reports a failure that ganger does not recognize",)
-            heed = Remedy(kind="readWarning", phrase=("remove the cause that the message names",))
+            heed = Remedy(kind=Fix.READ_WARNING, phrase=("remove the cause that the message names",))
             yield creation_refused_finding(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
         if pods_to_create(case).unreadable:
             yield Finding(

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
@@ -26,8 +26,11 @@ from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_advice
-from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
+from ganger.why.checks.awaited.quota_users import (
+    MAX_EXAMINED_JOBS,
+    should_examine_other_jobs,
+    with_quota_user_advice,
+)
 from ganger.why.checks.check import Check
 
 UNREADABLE: Final = "queue.unreadable"
@@ -131,7 +134,7 @@ class GangQueueCheck(Check):
             status=Effect.BLOCKS,
             summary=(f"{self.reader.system} keeps it waiting",),
             clauses=(why,),
-            remedies=(Remedy(kind="changeQueue", phrase=remedy, commands=commands),),
+            remedies=(Remedy(kind=Fix.CHANGE_QUEUE, phrase=remedy, commands=commands),),
         )
 
     def non_leaf_queue_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
@@ -172,7 +175,6 @@ class GangQueueCheck(Check):
                 summary=(f"{self.reader.system} keeps it waiting",),
                 clauses=(*clauses, (f"assumed: {self.reader.describe_assumed_config(tree)}",)),
                 remedies=tuple(remedies),
-                is_used_by_others=lacking <= sum(amount for each, amount in others if not each.is_abandoned),
                 never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),
             )
             yield _with_jobs_to_wait_for(case, finding, others, lacking)
@@ -188,7 +190,7 @@ class GangQueueCheck(Check):
                 lacking -= amount
         if refs and lacking <= 0:
             yield Remedy(
-                kind="deleteObject",
+                kind=Fix.DELETE_OBJECT,
                 phrase=("delete ", *join_first_few((each,) for each in refs), ", if no job will use it"),
                 subjects=tuple(each.subject for each in refs),
                 commands=tuple(
@@ -226,7 +228,7 @@ def raise_queue_field_remedy(
 
     phrase = (f"raise {'.'.join(path)} of ", queue_ref(queue), f" from {before} to {after}")
     return replace(
-        set_fields_remedy("raiseQuota", phrase, kind, queue, (path, after)),
+        set_fields_remedy(Fix.RAISE_QUOTA, phrase, kind, queue, (path, after)),
         before=str(before),
         after=str(after),
     )
@@ -235,8 +237,8 @@ def raise_queue_field_remedy(
 def _with_jobs_to_wait_for(
     case: Case, finding: Finding, users: Sequence[tuple[QueuedGang, int]], lacking: int
 ) -> Finding:
-    """Add to `finding` which jobs must end to free enough quota, and which quota users are stalled."""
-    if not (finding.is_used_by_others and should_examine_other_jobs(case)):
+    """Add to `finding` which jobs must end to free enough quota."""
+    if not (finding.is_contention and should_examine_other_jobs(case)):
         return finding
     used: Counter[Ref] = Counter()
     for index, (gang, amount) in enumerate(users):

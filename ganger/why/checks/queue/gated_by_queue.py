@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.missing_quota import (
@@ -91,9 +91,7 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
             f"{name} found too little free capacity in the cluster",
             Effect.WAITS,
         )
-        return replace(
-            found, clauses=(*found.clauses, *borrowing_queue_clauses(case)), is_used_by_others=True
-        )
+        return replace(found, clauses=(*found.clauses, *borrowing_queue_clauses(case)))
     why = f"it goes on when {system.lets_go}" if _last_refusal_message(unit) else f"{name} has not said why"
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
@@ -102,7 +100,7 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
         )
     if unit.is_fork and system.schedules and not _last_refusal_message(unit):
         return _waits_in_queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
-    return replace(_waits_in_queue_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
+    return replace(_waits_in_queue_finding(unit, system, "queue.notAdmitted", why), is_unmodelled=True)
 
 
 def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
@@ -131,7 +129,7 @@ def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | Non
                     ),
                     (f"Kueue places whole slices only, which cover {count - count % size} of {count}",),
                 ),
-                remedies=(Remedy(kind="changeTemplate", phrase=(f"{change}, and submit it again",)),),
+                remedies=(Remedy(kind=Fix.CHANGE_TEMPLATE, phrase=(f"{change}, and submit it again",)),),
             )
     return None
 
@@ -163,13 +161,14 @@ def _over_quota_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Find
         unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
     )
     if not (lacking := parse_missing_quota(_last_refusal_message(unit))):
-        return replace(found, is_used_by_others=True)
+        return replace(found, is_unmodelled=True)
     return replace(
         found,
-        is_used_by_others=any(each.quota is None for each in lacking),
+        never=all(each.quota is not None for each in lacking),
+        is_unmodelled=any(each.quota is None for each in lacking),
         summary=("its queue lacks quota",),
         clauses=tuple((clause,) for clause in quota_clauses(lacking)),
-        remedies=tuple(Remedy(kind="raiseQuota", phrase=(each,)) for each in quota_remedies(lacking)),
+        remedies=tuple(Remedy(kind=Fix.RAISE_QUOTA, phrase=(each,)) for each in quota_remedies(lacking)),
     )
 
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.times import LATEST, rfc3339
@@ -104,7 +104,7 @@ class KaiQueueCheck(GangQueueCheck):
         yield from reclaim.smaller_gang_remedies()
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
-            yield Remedy(kind="makePreemptible", phrase=(f"make it preemptible: {how}",))
+            yield Remedy(kind=Fix.MAKE_PREEMPTIBLE, phrase=(f"make it preemptible: {how}",))
 
 
 def _describe_pool_label(pool: str) -> str:
@@ -223,11 +223,11 @@ class ReclaimAnalysis:
                 (f"{field}MinRuntime protects ", *_list_victim_jobs(protected), f" until {rfc3339(end)}")
             )
             until = max(until, end)
-        wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
+        wait = Remedy(kind=Fix.WAIT, phrase=(f"wait until {rfc3339(until)}",))
         remedies = [_with_kai_victims_deleted(wait, victims)]
         if not protected:
             how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
-            remedies.append(_with_kai_victims_deleted(Remedy(kind="resubmit", phrase=(how,)), victims))
+            remedies.append(_with_kai_victims_deleted(Remedy(kind=Fix.RESUBMIT, phrase=(how,)), victims))
         return _no_reclaim_finding("yet", clauses, remedies)
 
     def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
@@ -359,7 +359,6 @@ def _no_reclaim_finding(when: str, clauses: Iterable[Phrase], remedies: Iterable
         summary=(f"KAI may not reclaim resources for it {when}".strip(),),
         clauses=tuple(clauses),
         remedies=tuple(remedies),
-        is_used_by_others=True,
     )
 
 

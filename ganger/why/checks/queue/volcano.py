@@ -7,7 +7,7 @@ from heapq import nlargest
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
@@ -31,7 +31,7 @@ from ganger.domain.quota.volcano import (
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
-from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
+from ganger.why.checks.awaited.quota_users import should_examine_other_jobs
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
@@ -117,11 +117,11 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield merge_raise_remedies(list(map(_raise_capability_remedy, overruns)))
         elif over.rule == GUARANTEES:
             yield Remedy(
-                kind="raiseQuota",
+                kind=Fix.RAISE_QUOTA,
                 phrase=("lower spec.guarantee of ", *_list_siblings_with_guarantee(tree, over)),
             )
         elif over.rule not in (CLUSTER, OVERCOMMIT):
-            yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
+            yield Remedy(kind=Fix.RAISE_QUOTA, phrase=("raise spec.weight of ", queue_ref(over.queue)))
 
 
 def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> QuotaOverrun | None:

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
 from ganger.why.case.case import Case
@@ -22,7 +22,7 @@ class AutoscalerReportCheck(Check):
       NodeClaim, only Events in the namespace `default` show it.
     """
 
-    codes = ("scheduling.nodeComing", Code.SCHEDULING_NO_SCALE_UP)
+    codes = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterable[Finding]:
         answers = autoscaler_replies_to_pods(case)
@@ -38,7 +38,7 @@ class AutoscalerReportCheck(Check):
             late = ("the node is overdue: it has not come within 15 minutes",)
             is_late = case.now - quote.last > SCALE_UP_TIMEOUT_US
             program = ClusterComponent(who, OperatorSignature(who.lower().replace(" ", "-")))
-            wait = untested_remedy("wait", "wait until the new node is ready")
+            wait = untested_remedy(Fix.WAIT, "wait until the new node is ready")
             return PodFault(
                 self.codes[0],
                 "must wait for a new node",
@@ -55,6 +55,6 @@ class AutoscalerReportCheck(Check):
             self.codes[1],
             "cannot get a new node",
             ((f"{who} adds no node: {why}",),),
-            tuple(Remedy(kind="scaleUp", phrase=(each,)) for each in remedies),
+            tuple(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in remedies),
             quote,
         )

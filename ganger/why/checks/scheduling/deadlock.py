@@ -6,7 +6,6 @@ some day. So is each job that could then get all its Pods. The jobs that are lef
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Final
 
 from msgspec import structs
 
@@ -22,15 +21,13 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, is_idle_until_all_pods_run
+from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.unplaced_pods import describe_pending_if_same_role
-
-_DAEMON_SET_LABEL: Final = "pod-template-generation"
-"""The label that a DaemonSet gives to its Pods."""
 
 
 class NodeDeadlockCheck(Check):
@@ -38,27 +35,29 @@ class NodeDeadlockCheck(Check):
 
     Delete the named job, and schedule such jobs as gangs. A job does not count if it may work without its
     missing Pods: a Deployment, a job with a succeeded Pod, a LeaderWorkerSet with enough running Pods for one
-    group, or a RayCluster with its `minReplicas`. A StatefulSet counts if its Pods use devices, or if they
-    start in parallel and have no `volumeClaimTemplates`.
+    group, or a RayCluster with its `minReplicas`. A Job counts if it has a gang, or runs all its indexes at
+    once. A StatefulSet counts if its Pods use devices, or if they start in parallel and have no
+    `volumeClaimTemplates`.
     """
 
     codes = (Code.SCHEDULING_DEADLOCK,)
 
-    def run(self, case: Case) -> Iterator[Finding]:
+    def run(self, case: Case, *, if_needing_each_other: bool = False) -> Iterator[Finding]:
+        """With `if_needing_each_other`, the Pods of each plain Job are taken to need each other."""
         job = case.job
         if case.ref.kind == "Pod" and job.pending and case.shared is None and case.forked_at is None:
             job = replace(case, ref=case.job_of(job.pending[0])).job
+        is_asked, job = job is case.job, _as_gang(job) if if_needing_each_other else job
         if not _is_idle_and_partly_bound(job) or _can_place_remaining_pods(FreeRoom(case.state), job):
             return
         own_keys = {pod.key for pod in job.pods}
         begun = _idle_partly_bound_jobs(case.state, case)
+        begun = [each for each in begun if if_needing_each_other or each.pods_need_each_other]
         others = [each for each in begun if own_keys.isdisjoint(pod.key for pod in each.pods)]
         if not others:
             return
         room = FreeRoom(case.state, is_empty=True)
-        room.subtract_pods(
-            pod for pod in _service_and_daemon_pods(case.state, case) if pod.key not in own_keys
-        )
+        room.subtract_pods(pod for pod in _lasting_pods(case.state, case) if pod.key not in own_keys)
         stuck = _deadlocked_jobs(room, [job, *others])
         if (
             not stuck
@@ -93,7 +92,7 @@ class NodeDeadlockCheck(Check):
         needs = (
             f" uses {_format_total_request(resource, job.bound)} {resource}, and needs room for {lacking}",
         )
-        it = "it" if job is case.job else job.ref
+        it = "it" if is_asked else job.ref
         found = deadlock_finding(self.codes[0], it, needs, rivals, theirs, victims)
         yield structs.replace(found, resource=resource)
 
@@ -120,6 +119,10 @@ def _lacking_pod_count(job: JobView) -> int:
     return min(lacking, awaited) if lacking <= len(job.pending) + _deferred_pod_count(job) else lacking
 
 
+def _as_gang(job: JobView) -> JobView:
+    return job._replace(pods_need_each_other=job.pods_need_each_other is not False)
+
+
 def _is_idle_and_partly_bound(job: JobView) -> bool:
     return is_idle_until_all_pods_run(job) and 0 < _lacking_pod_count(job) <= len(
         _pending_and_deferred_pods(job)
@@ -131,19 +134,19 @@ def _idle_partly_bound_jobs(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_pods_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
     refs = {top_level_job_of(case.cluster, state, pod) for pod in real}
-    views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *SERVICE_KINDS))
-    return list(filter(_is_idle_and_partly_bound, views))
+    views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind != "Pod")
+    return [job for job in views if _is_idle_and_partly_bound(_as_gang(job))]
 
 
 @once_per_state
-def _service_and_daemon_pods(state: State, case: Case) -> list[Pod]:
-    """Return the bound Pods of services and DaemonSets, except those of half-started jobs."""
+def _lasting_pods(state: State, case: Case) -> list[Pod]:
+    """Return the bound Pods that never end, except those of half-started jobs."""
     begun = {pod.key for job in _idle_partly_bound_jobs(state, case) for pod in job.bound}
     return [
         pod
         for pod in state.pods.values()
         if pod.node and is_active(pod) and pod.key not in begun
-        if pod.service or any(name == _DAEMON_SET_LABEL for name, _ in pod.labels)
+        if not pod_will_end(case, pod)
     ]
 
 

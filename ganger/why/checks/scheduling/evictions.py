@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Fix
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.read_kinds.events import stored_events
@@ -100,8 +100,7 @@ def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
             ("it starts earlier if enough capacity becomes free",),
         ),
         said=unit.reported.refusal_quote,
-        remedies=untested_remedy("protectNodes", look),
-        is_used_by_others=True,
+        remedies=untested_remedy(Fix.PROTECT_NODES, look),
     )
 
 
@@ -135,7 +134,6 @@ class EvictedByKaiCheck(Check):
                 ),
                 clauses=((why or "its Event says why",),),
                 said=event,
-                is_used_by_others=True,
             )
             return
 

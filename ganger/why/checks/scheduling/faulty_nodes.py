@@ -7,8 +7,9 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.avoided_nodes import describe_avoided_node, describe_node_rejection
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import BINDING_REFUSED
@@ -37,7 +38,6 @@ from ganger.why.checks.scheduling.reserved_for_others import (
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.trial.trial import Trial
 
-_AVOIDED: Final = "scheduling.nodeAvoided"
 _REFUSES: Final = "scheduling.nodeRefuses"
 _MAX_NODES_DESCRIBED: Final = 2
 
@@ -51,7 +51,7 @@ class AvoidedNodesCheck(Check):
     - `scheduling.nodeRefuses`: A node has refused Pods of the job, so the policy `gpu` tries it last.
     """
 
-    codes = (_AVOIDED, _REFUSES)
+    codes = (Code.SCHEDULING_NODE_AVOIDED, _REFUSES)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
@@ -107,13 +107,12 @@ def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | Devic
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
     which = by_count(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
     return Finding(
-        code=_AVOIDED,
+        code=Code.SCHEDULING_NODE_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
         summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"it avoids {which}",),
         clauses=tuple(clauses),
         objects=tuple(Ref("Node", "", node) for node in nodes[:_MAX_NODES_DESCRIBED]),
         remedies=_inspect_node_remedies(case, nodes[0], avoided[nodes[0]]),
-        is_used_by_others=fits_without_other_jobs(case, nodes),
     )
 
 
@@ -148,17 +147,19 @@ def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceEr
         )
         look = f"check which admission policy or webhook refuses {which}"
         return untested_remedy(
-            "fixBinding", look, kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations")
+            Fix.FIX_BINDING,
+            look,
+            kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations"),
         )
     what = "the devices and the device plugin" if reason == DEVICE_ERROR else "the kubelet"
-    return untested_remedy("repairNode", f"check {what} of {node}", kubectl("describe", "node", node))
+    return untested_remedy(Fix.REPAIR_NODE, f"check {what} of {node}", kubectl("describe", "node", node))
 
 
 def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
     """Return the finding that the job avoids faulty nodes, when only a Pod's condition shows this."""
     is_cause, which = case.cached(is_blocked_by_avoided_nodes), "nodes that have refused Pods"
     return Finding(
-        code=_AVOIDED,
+        code=Code.SCHEDULING_NODE_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
         summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
         clauses=(
@@ -167,11 +168,11 @@ def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
         ),
         said=unit.reported.refusal_quote if is_cause else None,
         remedies=untested_remedy(
-            "repairNode",
+            Fix.REPAIR_NODE,
             "check the nodes that the Events NodeAvoided name",
             kubectl("get", "events", "-A", "--field-selector", "reason=NodeAvoided"),
         ),
-        is_used_by_others=None,
+        is_unmodelled=True,
     )
 
 
@@ -216,7 +217,7 @@ class UnhealthyNodeTaintCheck(Check):
                     clauses=((node, f" {fault}"),),
                     said=said,
                     remedies=untested_remedy(
-                        "repairNode",
+                        Fix.REPAIR_NODE,
                         f"read the conditions of node {node.name}",
                         kubectl_on_object("describe", node),
                     ),

@@ -86,7 +86,7 @@ def _lacks_needed_member_finding(unit: SchedulingUnit) -> Finding:
             ("`ganger why` on the store of ganger schedule names that member",),
         ),
         said=unit.reported.refusal_quote,
-        is_used_by_others=None,
+        is_unmodelled=True,
     )
 
 

@@ -9,7 +9,7 @@ from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import gpus_first_key
@@ -152,7 +152,7 @@ class MissingResourceCheck(Check):
             node["status"]["allocatable"][resource] = node["status"]["capacity"][resource]
 
         remedy = Remedy(
-            kind="repairDevices",
+            kind=Fix.REPAIR_DEVICES,
             phrase=(f"repair the devices or restart the device plugin on {first_few(lost)}",),
             edits=tuple(ChangeObject("Node", node, restore_allocatable) for node in lost),
             subjects=tuple(f"Node/{node}" for node in lost),
@@ -177,7 +177,7 @@ class MissingResourceCheck(Check):
         if not labelled:
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
             clauses = none, "no label there indicates such devices"
-            return _ResourceFault(self.codes[3], clauses, untested_remedy("addNodes", remedy))
+            return _ResourceFault(self.codes[3], clauses, untested_remedy(Fix.ADD_NODES, remedy))
         return self._device_plugin_fault(case, resource, labelled, none)
 
     def _device_plugin_fault(
@@ -190,7 +190,7 @@ class MissingResourceCheck(Check):
         ):
             remedy = f"request {first_few(others)}, or configure the device plugin to offer {resource}"
             clauses = none, f"the device plugin offers {first_few(others)} there"
-            return _ResourceFault(self.codes[3], clauses, untested_remedy("repairDevices", remedy))
+            return _ResourceFault(self.codes[3], clauses, untested_remedy(Fix.REPAIR_DEVICES, remedy))
         if (plugin := running_device_plugin_pod(case, resource, set(nodes))) is not None:
             runs = (
                 f"{tell}; ",
@@ -207,7 +207,7 @@ class MissingResourceCheck(Check):
         )
         remedy = f"{verb} the device plugin and check the driver on {first_few(nodes)}"
         return _ResourceFault(
-            self.codes[1], (none, f"{tell}, {why}"), untested_remedy("repairDevices", remedy)
+            self.codes[1], (none, f"{tell}, {why}"), untested_remedy(Fix.REPAIR_DEVICES, remedy)
         )
 
     def _absent_resource_fault(
@@ -227,21 +227,25 @@ class MissingResourceCheck(Check):
         absent = f"no node has a resource called {resource}"
         if meant:
             remedy = change_pod_spec_remedy(
-                case, "renameResource", f"with {meant} in place of {resource}", pods, rename_or_drop_resource
+                case,
+                Fix.RENAME_RESOURCE,
+                f"with {meant} in place of {resource}",
+                pods,
+                rename_or_drop_resource,
             )
             return _ResourceFault(
                 self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,)
             )
-        install = untested_remedy("addNodes", f"add nodes with {resource}, or install its device plugin")
+        install = untested_remedy(Fix.ADD_NODES, f"add nodes with {resource}, or install its device plugin")
         without = change_pod_spec_remedy(
-            case, "dropRequest", f"without {resource}", pods, rename_or_drop_resource
+            case, Fix.DROP_REQUEST, f"without {resource}", pods, rename_or_drop_resource
         )
         if others := _same_vendor_resources(
             resource,
             (name for name, (has, _) in case.state.nodes.allocatable_and_used_totals().items() if has),
         ):
             offer = untested_remedy(
-                "addNodes", f"add nodes with {resource}, or configure the device plugin to offer it"
+                Fix.ADD_NODES, f"add nodes with {resource}, or configure the device plugin to offer it"
             )
             return _ResourceFault(
                 self.codes[3], (absent, f"nodes offer {first_few(others)}"), (*offer, without)
@@ -252,7 +256,7 @@ class MissingResourceCheck(Check):
 def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
     ref = Ref.parse(provider.subject)
     repair = Remedy(
-        kind="repairDevices",
+        kind=Fix.REPAIR_DEVICES,
         phrase=("repair ", ref),
         subjects=(provider.subject,),
         commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
@@ -352,7 +356,7 @@ class DeviceClassResourceCheck(Check):
                     (f"{resource} comes from DeviceClass {served.name}",),
                     ("ganger schedule refuses such an extended resource, even if devices are free",),
                 ),
-                remedies=untested_remedy("fixTemplate", f"{instead}, or use kube-scheduler"),
+                remedies=untested_remedy(Fix.FIX_TEMPLATE, f"{instead}, or use kube-scheduler"),
                 resource=resource,
             )
 
@@ -419,13 +423,13 @@ def _gpu_memory_clause_remedy_pairs(memory: dict[str, int]) -> Iterator[tuple[st
                 f"KAI compares {_ANNOTATION} with the label {_LABEL}, "
                 f"and finds no number on {first_few(unknown)}"
             ),
-            untested_remedy("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
+            untested_remedy(Fix.LABEL_GPU_MEMORY, text, kubectl("get", "nodes", "-L", _LABEL))[0],
         )
     if most := max(memory.values()):
         yield (
             f"by the label {_LABEL}, KAI counts at most {most} MiB for a GPU of a suitable node",
             untested_remedy(
-                "lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs"
+                Fix.LOWER_GPU_MEMORY, f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs"
             )[0],
         )
 

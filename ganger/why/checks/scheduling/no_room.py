@@ -8,13 +8,11 @@ from msgspec.structs import replace
 from ganger.domain.describing.contention import Contention, find_contested_resource, pod_start_time
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.harm import USE_GPU_POLICY
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
-from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
@@ -22,13 +20,10 @@ from ganger.domain.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
-from ganger.why.checks.awaited.blocking_jobs import with_stalled_node_users
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import (
-    FreeRoom,
     describe_oversized_group,
-    never_fits,
-    non_gang_job_never_fits,
+    exceeds_empty_nodes,
 )
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
@@ -109,7 +104,7 @@ class PodsDoNotFitCheck(Check):
             and unit.reported.admitted
         ):
             clauses = (*clauses, (f"{system.system} has admitted it{_describe_flavor_selectors(case)}",))
-        never = never_fits(case.state, unit.pods, unit.group) or non_gang_job_never_fits(case)
+        never = exceeds_empty_nodes(case.job, case.state, unit.pods, unit.group)
         if never and (too_large := describe_oversized_group(case.state, unit.pods, unit.group)):
             clauses = (too_large, *clauses)
         finding = Finding(
@@ -119,18 +114,17 @@ class PodsDoNotFitCheck(Check):
             clauses=clauses,
             said=unit.reported.refusal_quote,
             agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
-            is_used_by_others=_is_capacity_used_by_others(unit, never=never),
+            is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
             never=never and status is Effect.BLOCKS,
         )
-        if finding.is_used_by_others and status is Effect.BLOCKS:
+        if finding.is_contention:
             finding = replace(
                 finding, remedies=(*_use_gpu_policy_remedies(unit), *_fractional_gpu_remedies(unit))
             )
         finding = _with_uncreated_followers_clause(unit, finding)
-        finding = with_cause_objects_and_resource(
+        yield with_cause_objects_and_resource(
             _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
         )
-        yield with_stalled_node_users(case, finding, case.job.pending)
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:
@@ -148,9 +142,9 @@ def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
 
     if NO_SHARED_GPU in opinion.rule:
         yield Remedy(
-            kind="waitForJobs", phrase=("wait until other Pods free a GPU, or enough of a shared one",)
+            kind=Fix.WAIT_FOR_JOBS, phrase=("wait until other Pods free a GPU, or enough of a shared one",)
         )
-        yield Remedy(kind="addNodes", phrase=("add a node with a GPU",))
+        yield Remedy(kind=Fix.ADD_NODES, phrase=("add a node with a GPU",))
 
 
 def _describe_flavor_selectors(case: Case) -> str:
@@ -183,13 +177,6 @@ def _waits_for_preemption(unit: SchedulingUnit) -> bool:
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
 
-def _is_capacity_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
-    cause = unit.analysis.cause
-    if cause is None or cause.kind is CauseKind.PLUGIN:
-        return None
-    return not (never or cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES))
-
-
 def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
     """Count the pending Pods of `unit`, plus the job's ungated ones that are alike or were refused."""
     own, shapes = {pod.key for pod in unit.pods}, {pod.spec.shape for pod in unit.pods}
@@ -208,13 +195,10 @@ def _with_uncreated_followers_clause(unit: SchedulingUnit, finding: Finding) -> 
     if len(every) == len(unit.pods):
         return finding
     followers = count_noun(len(every) - len(unit.pods), "Pod")
-    could_fit = unit.entity is not None and fits_when_others_end(unit.state, unit.entity)
-    has_places = FreeRoom(unit.state, is_empty=True).count_fitting_pods(every) >= len(every)
     return replace(
         finding,
         summary=("its leader and the Pods that follow it do not fit",),
         clauses=(*finding.clauses, (f"this counts {followers} to be created once the leader has a node",)),
-        is_used_by_others=could_fit or (None if has_places else False),
     )
 
 
@@ -258,7 +242,7 @@ def _explain_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Findi
     if finding.code != Code.SCHEDULING_AFFINITY or len(occupants) < len(set(domain_of.values())):
         return finding
     taken = join_first_few((Ref.parse(occupants[domain].subject),) for domain in sorted(occupants))
-    more = Remedy(kind="addNodes", phrase=(f"add nodes with a new value of the label {rule.topology}",))
+    more = Remedy(kind=Fix.ADD_NODES, phrase=(f"add nodes with a new value of the label {rule.topology}",))
     return replace(
         finding, clauses=(needs, (f"each {rule.topology} is taken: by ", *taken)), remedies=(more,)
     )
@@ -289,7 +273,7 @@ def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
         return
     if is_gpu(contention.resource) and _fits_if_packed(unit, contention):
         why = "with small Pods packed, the free GPUs would be enough"
-        yield Remedy(kind=USE_GPU_POLICY, phrase=(f"use --policy gpu: {why}",))
+        yield Remedy(kind=Fix.USE_POLICY_GPU, phrase=(f"use --policy gpu: {why}",))
 
 
 def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
@@ -297,7 +281,7 @@ def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
     state, resource, group = unit.state, contention.resource, unit.group
     if group is not None and (group.kind != POD_GROUP or group.parent is not None):
         return False
-    needed = 1 if group is None else max(group.min_count - len(state.members_of(group.key).bound), 1)
+    needed = 1 if group is None else max(state.count_missing_pods(group), 1)
     request = max(pod.spec.shape.requested(resource) for pod in unit.pods)
     sizes = {node: int(state.nodes.facts(node).allocatable.get(resource, 0)) for node in contention.nodes}
     now = [max(size - state.nodes.used(node).get(resource, 0), 0) for node, size in sizes.items()]

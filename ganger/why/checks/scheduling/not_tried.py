@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import first_few
@@ -103,14 +103,14 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
             instead = (
                 "require one node label for the whole gang, or make the topology a preferred or soft one"
             )
-            return replace(finding, remedies=untested_remedy("fixTopology", instead))
+            return replace(finding, remedies=untested_remedy(Fix.FIX_TOPOLOGY, instead))
         if entity.gate.plugin == OWN_PLUGIN:
             finding = _not_tried_finding(
                 unit, Code.SCHEDULING_MINIMUM, ("its minimum cannot be read",), (stands,)
             )
             return replace(
                 finding,
-                remedies=untested_remedy("fixMinimum", "correct it in the Pods and in their template"),
+                remedies=untested_remedy(Fix.FIX_MINIMUM, "correct it in the Pods and in their template"),
             )
         unread = ", or it is not among the objects that were read" if case.state.is_observe_only else ""
         return _not_tried_finding(
@@ -125,7 +125,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         finding = _not_tried_finding(
             unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {first_few(gates)}",)
         )
-        return replace(finding, is_used_by_others=None)
+        return replace(finding, is_unmodelled=True)
     cause = unit.logged_analysis.cause
     below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
@@ -144,7 +144,7 @@ def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: F
     has = case.state.members_of(group.key).created_count
     if not 0 < has < group.min_count:
         return finding
-    change = Remedy(kind="matchSizes", phrase=(), subjects=(group.subject,), after=str(has))
+    change = Remedy(kind=Fix.MATCH_SIZES, phrase=(), subjects=(group.subject,), after=str(has))
     if (lower := lower_minimum_at_source_remedy(case, change)) is None:
         return finding
     more = ("raise parallelism or replicas of ", job.parts[0].ref, f" by {group.min_count - has}")
@@ -153,7 +153,7 @@ def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: F
         clauses=(*finding.clauses, (*describe_minimum_source(case, group), f" asks for {group.min_count}")),
         remedies=(
             replace(lower, phrase=("if no other job joins it, ", *lower.phrase)),
-            Remedy(kind="matchSizes", phrase=more),
+            Remedy(kind=Fix.MATCH_SIZES, phrase=more),
         ),
     )
 

@@ -1,18 +1,17 @@
 """Under the policy `gpu`: the room that is held or kept for the job itself, or why it holds none."""
 
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, RefList, join_first_few
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
+from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
-from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, explain_no_hold
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
@@ -24,7 +23,7 @@ from ganger.domain.state.queue import Entity
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom, never_fits
+from ganger.why.checks.common.free_room import FreeRoom, exceeds_empty_nodes
 from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.scheduling.reserved_for_others import (
     UNLOGGED_HOLDS_MESSAGE,
@@ -117,7 +116,7 @@ def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_
         (lost,),
         (f"capacity on {nodes} is reserved {describe_reservation_end(reservation)}",),
     )
-    wait = Remedy(kind="wait", phrase=("wait for the backoff of the Job controller",))
+    wait = Remedy(kind=Fix.WAIT, phrase=("wait for the backoff of the Job controller",))
     is_only_delay = not any(pod.deletion for pod in case.job.bound)  # else it may wait for that Pod, too
     return replace(found, remedies=(wait,) if case.level and is_only_delay else ())
 
@@ -192,14 +191,10 @@ def _held_nodes_finding(case: Case, reservation: Reservation) -> Finding:
 
 def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
     """Yield a finding on why no nodes are reserved for the job."""
-    first, unit = representative_case(case), case.unit
-    if (
-        (need := first.cached(_pods_to_reserve_nodes_for)) is None
-        or unit is None
-        or (entity := unit.entity) is None
-    ):
+    first, entity = representative_case(case), None if case.unit is None else case.unit.entity
+    if entity is None or (like := first.cached(_entity_to_reserve_nodes_for)) is None:
         return
-    no_hold = explain_no_hold(case.state, entity, case.now, like=need.entity)
+    no_hold = explain_no_hold(case.state, entity, case.now, like=like)
     if may_have_unlogged_reservations(first) and (
         no_hold is None or no_hold.reason is not NoHoldReason.TOO_YOUNG
     ):
@@ -209,58 +204,23 @@ def _why_no_reservation_findings(case: Case) -> Iterator[Finding]:
             (UNLOGGED_HOLDS_MESSAGE,),
         )
     elif no_hold is not None:
-        clauses = list(_why_no_reservation_clauses(case, entity, no_hold))
-        if no_hold.reason is NoHoldReason.NEVER_FITS and (
-            lasting := first.cached(_never_ending_blocker_jobs)
-        ):
-            owners = join_first_few((each,) for each in lasting)
-            clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
+        clauses = _why_no_reservation_clauses(case, entity, no_hold)
         yield _reservation_finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
 
 
-class _HoldDemand(NamedTuple):
-    """A refused job's Pods, and how many of them need reserved nodes."""
-
-    entity: Entity
-    pods: Sequence[Pod]
-    needed: int
-
-
-def _pods_to_reserve_nodes_for(case: Case) -> _HoldDemand | None:
-    """Return the Pods to reserve nodes for; None unless the job is below its minimum and could fit."""
+def _entity_to_reserve_nodes_for(case: Case) -> Entity | None:
+    """Return the job's entry in the queue; None unless the job is below its minimum and could fit."""
     state, entity = case.state, entity_refused_by_gpu_policy(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
         return None
     root, pods = state.group_of(entity.name), list(state.pending_pods_of(entity))
     if root is not None and state.has_minimum(root):
         return None
-    pods = with_follower_placeholders(state, root, pods)
-    needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(pods))
-    if FreeRoom(state, is_empty=True).count_fitting_pods(pods) < needed:
+    every = with_follower_placeholders(state, root, pods)
+    needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(every))
+    if FreeRoom(state, is_empty=True).count_fitting_pods(every) < needed:
         return None
-    if root is not None and never_fits(state, list(state.pending_pods_of(entity)), root):
-        return None
-    return _HoldDemand(entity, pods, needed)
-
-
-def _never_ending_blocker_jobs(case: Case) -> list[Ref]:
-    need = case.cached(_pods_to_reserve_nodes_for)
-    return [] if need is None else jobs_owning_pods(case, _never_ending_blocker_pods(case, *need))
-
-
-def _never_ending_blocker_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:
-    """Return other jobs' Pods that are not expected to end, if they alone stop the job from fitting."""
-    state, room = case.state, FreeRoom(case.state, is_empty=True)
-    forecast, lasting = Forecast(state, case.now, entity.name), []
-    shapes = {pod.spec.shape: pod for pod in pods}
-    for node in sorted({node for pod in shapes.values() for node in room.eligible_nodes(pod)}):
-        ending = {each.pod.key for each in forecast.node_forecast(node).endings}
-        staying = (state.pods[key] for key in sorted(state.pods_by_node.pods_on(node)) if key not in ending)
-        lasting += [pod for pod in staying if state.entity_name(pod) != entity.name]
-    room.subtract_pods(lasting)
-    asked = {name for shape in shapes for name, _ in shape.requests}
-    lacking = {name for name in asked if room.count_fitting_pods(pods, name) < needed}
-    return [pod for pod in lasting if any(name in lacking for name, _ in pod.spec.shape.requests)]
+    return None if root is not None and exceeds_empty_nodes(case.job, state, pods, root) else entity
 
 
 def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:
@@ -274,9 +234,9 @@ def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> 
         yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_pods_of(entity)))) == 1:
-            yield ("it would not fit if the other jobs ended",)
+            yield ("it would not fit after the jobs that can end have ended",)
         else:  # Pods are placed one by one and never moved, which can miss a placement
-            yield ("ganger would find no placement for it even if the other jobs ended",)
+            yield ("ganger would find no placement for it after the jobs that can end have ended",)
             yield ("its Pods differ, so a placement may exist",)
     if no_hold.until_us is not None:
         yield (f"ganger can reserve nodes for it from {rfc3339(no_hold.until_us)} at the earliest",)
@@ -289,6 +249,5 @@ def _reservation_finding(code: str, summary: str, *clauses: Phrase) -> Finding:
         summary=(summary,),
         clauses=clauses,
         results_from=("binding.failed", "binding.short"),
-        is_used_by_others=True,
         topic=Topic.NOTE if code == Code.SCHEDULING_ROOM_KEPT else None,
     )

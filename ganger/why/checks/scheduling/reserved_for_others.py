@@ -73,7 +73,6 @@ class ReservedForOthersCheck(Check):
                 for _, nodes in taken[:_MAX_DESCRIBED]
                 for node in nodes[:_MAX_DESCRIBED]
             ),
-            is_used_by_others=True,
         )
 
 
@@ -129,7 +128,6 @@ def _reported_reservation_findings(case: Case) -> Iterator[Finding]:
                 ("`ganger why` on its store names that job",),
             ),
             said=unit.reported.refusal_quote,
-            is_used_by_others=True,
         )
 
 

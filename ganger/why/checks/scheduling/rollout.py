@@ -12,9 +12,10 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import Pod
@@ -61,17 +62,21 @@ class StalledRolloutCheck(Check):
     """The old Pods of a Deployment stay until new Pods are ready.
 
     But the new Pods need the capacity or quota of the old Pods, or are too few for their gang. Raise
-    `maxUnavailable` or `maxSurge`, or use `Recreate`.
+    `maxUnavailable` or `maxSurge`, or use `Recreate`. If the rollout may still remove an old Pod, the status
+    is `waits`, or `unknown` if it matters which Pod the controller removes.
     """
 
-    codes = ("scheduling.rollout",)
+    codes = (Code.SCHEDULING_ROLLOUT,)
 
     def applies(self, case: Case) -> bool:
         """Return False on a copy, where the other checks determine whether the new Pods have room."""
         return case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (stalled := _find_rollout(case)) is None or not stalled.is_stalled:
+        if (stalled := _find_rollout(case)) is None:
+            return
+        if not stalled.is_stalled:
+            yield from [_next_step_finding(stalled)] if _shortage_caused_by_old_pods(stalled) else ()
             return
         limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
         stay: Phrase = (
@@ -102,19 +107,28 @@ class StalledRolloutCheck(Check):
             summary=(summary,),
             clauses=((why,), stay),
             remedies=tuple(remedies),
-            is_used_by_others=None,
+            is_unmodelled=True,
         )
 
 
-def rollout_can_make_room(case: Case) -> bool | None:
-    """Return whether a new Pod fits when the rollout removes its next old Pod.
-
-    None if only old Pods are in the way, but it matters which or how many of them the controller removes.
-    """
-    rollout = _find_rollout(case)
-    if rollout is None or rollout.is_stalled or not _shortage_caused_by_old_pods(rollout):
-        return False
-    return _each_old_pod_frees_room(rollout) or None
+def _next_step_finding(rollout: _Rollout) -> Finding:
+    """Return the finding that a new Pod lacks the room of old Pods, which the rollout may still remove."""
+    goes_on = "the rollout goes on when its bound Pods are ready"
+    found = Finding(
+        code=Code.SCHEDULING_ROLLOUT,
+        status=Effect.UNKNOWN,
+        summary=("its rollout may not remove enough old Pods",),
+        clauses=(("a new Pod needs the room of old Pods, and the controller chooses which it removes",),),
+    )
+    if not _each_old_pod_frees_room(rollout):
+        return found
+    return replace(
+        found,
+        status=Effect.WAITS,
+        summary=("its rollout has yet to remove an old Pod",),
+        clauses=(("a new Pod then fits",),),
+        remedies=(Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=(f"wait: {goes_on}",)),),
+    )
 
 
 def _find_rollout(case: Case) -> _Rollout | None:
@@ -202,7 +216,7 @@ def _change_strategy_remedy(
 ) -> Remedy:
     ref = stalled.case.job.parts[0].ref
     return Remedy(
-        kind="changeStrategy",
+        kind=Fix.CHANGE_STRATEGY,
         phrase=(f"set {what} of ", ref, f" to {to}"),
         edits=edits,
         subjects=(ref.subject,),

@@ -19,10 +19,8 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
-from ganger.why.checks.awaited.blocking_jobs import with_stalled_node_users
-from ganger.why.checks.awaited.ending_jobs import can_bind_pods_one_by_one
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import can_run_pods_in_turn, never_fits
+from ganger.why.checks.common.free_room import exceeds_empty_nodes
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses, with_cause_objects_and_resource
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision
@@ -76,7 +74,7 @@ class FitOnceAdmittedCheck(Check):
                     case, Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
                 )
             else:
-                yield from _room_if_admitted_findings(unit, unit.reported.gating_system)
+                yield from _room_if_admitted_findings(case, unit, unit.reported.gating_system)
         elif standing in (SchedulingState.REFUSED, SchedulingState.UNKNOWN) or (
             job.needed and len(job.bound) >= job.needed
         ):
@@ -142,16 +140,8 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         finding = _build_room_finding(
             status, summary, *refusal_cause_clauses(analysis), *_flavor_restriction_clauses(case)
         )
-        is_no_gang = plan.gang or (queued_workload(case) is not None and can_bind_pods_one_by_one(case))
-        group = None if is_no_gang and can_run_pods_in_turn(case) else before.group_of(plan.entity.name)
-        finding = with_cause_objects_and_resource(
-            _with_never_fits_flag(finding, never_fits(before, plan.pods, group)), analysis
-        )
-        yield with_stalled_node_users(case, finding, plan.pods) if finding.is_blocking else finding
-
-
-def _with_never_fits_flag(finding: Finding, never: bool) -> Finding:
-    return replace(finding, never=never, is_used_by_others=not never)
+        never = exceeds_empty_nodes(case.job, before, plan.pods, before.group_of(plan.entity.name))
+        yield with_cause_objects_and_resource(replace(finding, never=never), analysis)
 
 
 def _does_admission_affect_fit(case: Case) -> bool:
@@ -170,7 +160,9 @@ def _flavor_restriction_clauses(case: Case) -> Iterator[Phrase]:
             yield (f"only the nodes of its flavor count: {', '.join(names)}",)
 
 
-def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter") -> Iterator[Finding]:
+def _room_if_admitted_findings(
+    case: Case, unit: SchedulingUnit, system: "GangSystemAdapter"
+) -> Iterator[Finding]:
     """Yield a finding on whether a gang would fit on the nodes if its queue admitted it.
 
     A lack of room counts as the blocking cause only if the queue also reports a lack of capacity.
@@ -204,7 +196,7 @@ def _room_if_admitted_findings(unit: SchedulingUnit, system: "GangSystemAdapter"
         )
         # The Pods that were tried include those that are not made yet.
         tried = [opinion.before.pods[key] for key in opinion.decision.pods]
-        finding = _with_never_fits_flag(finding, never_fits(opinion.before, tried, group))
+        finding = replace(finding, never=exceeds_empty_nodes(case.job, opinion.before, tried, group))
         yield replace(
             with_cause_objects_and_resource(finding, unit.dry_run.refusal_analysis),
             agrees=unit.dry_run.agrees_with_scheduler or None,
@@ -252,7 +244,6 @@ def _room_by_preemption_finding(victims: int, then: str, status: Effect) -> Find
         status=status,
         summary=("there is room only after a preemption",),
         clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{then}",),),
-        is_used_by_others=True,
     )
 
 
@@ -264,6 +255,4 @@ def _cannot_tell_finding(why: str, names: tuple[str, ...] = ()) -> Finding:
 
 
 def _build_room_finding(status: Effect, summary: str, *clauses: Phrase) -> Finding:
-    return Finding(
-        code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
-    )
+    return Finding(code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses)

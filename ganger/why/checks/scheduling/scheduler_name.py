@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Fix
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -87,9 +87,9 @@ class AbsentSchedulerCheck(Check):
 
         remedies = (
             change_pod_spec_remedy(
-                case, "changeScheduler", f"with schedulerName {other}", pods, set_scheduler_name
+                case, Fix.CHANGE_SCHEDULER, f"with schedulerName {other}", pods, set_scheduler_name
             ),
-            *untested_remedy("startScheduler", f"install or start the scheduler {name}"),
+            *untested_remedy(Fix.START_SCHEDULER, f"install or start the scheduler {name}"),
         )
         return Finding(
             code=self.codes[0],
@@ -124,7 +124,7 @@ def _unresponsive_scheduler_finding(
 ) -> Finding:
     """Reword `finding` for a scheduler that seems to be installed, but has not handled the job's Pods."""
     pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
-    check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind="startScheduler")
+    check = replace(check_program_runs_remedy(case, scheduler_component(name)), kind=Fix.START_SCHEDULER)
     return replace(
         finding,
         summary=(f"its scheduler {name} has not answered{yet}",),

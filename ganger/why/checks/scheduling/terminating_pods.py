@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom, fits_without_other_jobs
+from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.node_health import describe_stuck_pods, stuck_pod_remedies
 from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US, needed_pod_count, unbound_pods
 from ganger.why.checks.scheduling.reserved_for_others import nodes_avoided_by_job
@@ -35,7 +35,7 @@ class BlockedByTerminatingPodsCheck(Check):
     counts on these resources. See docs/reference/gpu-policy.md#when-things-fail.
     """
 
-    codes = ("scheduling.heldByTerminating",)
+    codes = (Code.SCHEDULING_HELD_BY_TERMINATING,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         state, logged = case.state, case.state.gpu.setbacks.stuck
@@ -58,8 +58,6 @@ class BlockedByTerminatingPodsCheck(Check):
             objects=tuple(Ref.parse(pod.subject) for pod in blockers[:3]),
             remedies=tuple(replace(each, stops_no_work=True) for each in stuck_pod_remedies(state, blockers)),
             resource=cause.resource,
-            is_used_by_others=bool(logged)
-            and fits_without_other_jobs(case, case.cached(nodes_avoided_by_job)),
         )
 
 

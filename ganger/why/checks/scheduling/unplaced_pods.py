@@ -10,6 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import Pod
@@ -56,7 +57,7 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
 
 
 def change_pod_spec_remedy(
-    case: Case, kind: str, change: str, pods: Sequence[Pod], rewrite: Rewrite
+    case: Case, kind: RemedyKind, change: str, pods: Sequence[Pod], rewrite: Rewrite
 ) -> Remedy:
     """Return a remedy that changes the Pod spec: in the job's templates, or by recreating the Pods."""
     top = case.job.parts[0] if case.job.parts else None
@@ -128,4 +129,6 @@ def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ..
     if cause is None or not cause.absent:
         return ()
     names = by_count(len(cause.absent), "that name", "these names")
-    return (Remedy(kind="createObject", phrase=(f"create {first_few(cause.absent)}, or correct {names}",)),)
+    return (
+        Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {first_few(cause.absent)}, or correct {names}",)),
+    )

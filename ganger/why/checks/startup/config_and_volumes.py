@@ -1,7 +1,7 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
 from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -37,7 +37,7 @@ class MissingConfigMapOrSecretCheck(StartupCheck):
             if kubelet.would_run_as_root(container.message):
                 why = f"{describe_container(container)} has runAsNonRoot, and its image may run as root"
                 change = "set securityContext.runAsUser to a number other than 0 in the template"
-            remedy = untested_remedy("fixTemplate", change)
+            remedy = untested_remedy(Fix.FIX_TEMPLATE, change)
             return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, quote)
         source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
         user = describe_container(container) if container else "a volume"
@@ -47,7 +47,7 @@ class MissingConfigMapOrSecretCheck(StartupCheck):
             self.codes[0],
             f"cannot start without a {'key of a ' if missing.key else ''}{missing.kind}",
             ((source, f" {lacks}, and {user} needs it"),),
-            (Remedy(kind="create", phrase=(change, source, ", or correct the name in the template")),),
+            (Remedy(kind=Fix.CREATE, phrase=(change, source, ", or correct the name in the template")),),
             quote,
         )
 
@@ -86,5 +86,5 @@ class VolumeNotMountedCheck(StartupCheck):
             remedy = "end the Pod that uses the volume, or use a ReadWriteMany volume"
         else:
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
-        remedies = untested_remedy("fixVolume", remedy, kubectl_on_object("describe", stuck.ref))
+        remedies = untested_remedy(Fix.FIX_VOLUME, remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, event, names_nodes=True)

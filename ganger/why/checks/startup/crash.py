@@ -4,7 +4,7 @@ from typing import Final
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect
+from ganger.domain.findings.finding import Effect, Fix
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
@@ -41,18 +41,22 @@ class CrashAtStartCheck(StartupCheck):
         if ended.reason == kubelet.OOM_KILLED:
             why, remedy = (
                 "ran out of memory (OOMKilled)",
-                untested_remedy("fixTemplate", f"raise the memory limit of {name}"),
+                untested_remedy(Fix.FIX_TEMPLATE, f"raise the memory limit of {name}"),
             )
         elif hook := kubelet.find_post_start_failure(case.kube_events_about(stuck.pod.uid)):
             why, quote = "was ended, since a postStart hook failed", hook
-            remedy = untested_remedy("fixTemplate", "correct the postStart hook")
+            remedy = untested_remedy(Fix.FIX_TEMPLATE, "correct the postStart hook")
         elif probe := kubelet.find_fatal_probe_event(case.kube_events_about(stuck.pod.uid), ended):
             which = f"{probe.message.partition(' ')[0].lower()} probe"
             why, quote = f"was stopped by the kubelet, since its {which} failed", probe
-            remedy = untested_remedy("fixProbe", f"correct the {which} of {name}, or give it more time", logs)
+            remedy = untested_remedy(
+                Fix.FIX_PROBE, f"correct the {which} of {name}, or give it more time", logs
+            )
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
-            remedy = untested_remedy("readLogs", f"read the log of {name}, and correct what it reports", logs)
+            remedy = untested_remedy(
+                Fix.READ_LOGS, f"read the log of {name}, and correct what it reports", logs
+            )
         return PodFault(
             self.codes[is_init],
             "failed in an init container" if is_init else "crashed at the start",

@@ -8,7 +8,7 @@ from msgspec import structs
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
@@ -65,7 +65,7 @@ class EndedLeaderCheck(Check):
             clauses.append((ref, f" has {pod.phase.lower()}, so no worker can reach the {role}"))
             phrase = ("read in the log of ", ref, " why it ended without its workers")
             logs = kubectl("logs", pod.name, namespace=pod.namespace)
-            remedies.append(Remedy(kind="readLogs", phrase=phrase, commands=(logs,)))
+            remedies.append(Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(logs,)))
         if (left := diagnose_ended_job_leftovers(whole)) is not None:
             clauses.append(left.clause)
             remedies += [structs.replace(left.deletion, edits=())] if left.deletion else []

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -13,16 +13,18 @@ from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describ
 _START_ERRORS: Final = {
     "devices": (
         "the node cannot give it its devices",
-        untested_remedy("repairNode", "repair the driver and the container toolkit of the node"),
+        untested_remedy(Fix.REPAIR_NODE, "repair the driver and the container toolkit of the node"),
     ),
     "command": (
         "its command is not in the image",
-        untested_remedy("fixTemplate", "correct the command of the container, or use an image that has it"),
+        untested_remedy(
+            Fix.FIX_TEMPLATE, "correct the command of the container, or use an image that has it"
+        ),
     ),
 }
 _OTHER_START_ERROR: Final = (
     "",
-    untested_remedy("fixTemplate", "check the command, the mounts and the hooks of the container"),
+    untested_remedy(Fix.FIX_TEMPLATE, "check the command, the mounts and the hooks of the container"),
 )
 _PULL_ERRORS: Final = {
     "disk": ("the disk of the node is full", "free or enlarge the disk for images, or use a smaller image"),
@@ -86,7 +88,7 @@ class RuntimeFailureCheck(StartupCheck):
                 "the container runtime fails to create it",
                 "check the container runtime of the node",
             )
-        remedies = untested_remedy("repairNode", remedy, kubectl_on_object("describe", stuck.ref))
+        remedies = untested_remedy(Fix.REPAIR_NODE, remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, event, names_nodes=True)
 
 
@@ -129,7 +131,7 @@ class ImageNotPulledCheck(StartupCheck):
             code,
             "cannot get an image",
             tuple((each,) for each in clauses if each),
-            untested_remedy("fixImage", remedy),
+            untested_remedy(Fix.FIX_IMAGE, remedy),
             quote,
             names_nodes=cause == "disk",
         )
@@ -140,5 +142,7 @@ class ImageNotPulledCheck(StartupCheck):
         secrets = join_first_few((Ref("Secret", stuck.pod.namespace, name),) for name in names)
         return fault._replace(
             clauses=(*fault.clauses, ("the kubelet did not get ", *secrets, " of its imagePullSecrets")),
-            remedies=(Remedy(kind="create", phrase=("create ", *secrets, ", or correct imagePullSecrets")),),
+            remedies=(
+                Remedy(kind=Fix.CREATE, phrase=("create ", *secrets, ", or correct imagePullSecrets")),
+            ),
         )

@@ -3,6 +3,7 @@
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl, kubectl_delete
+from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
@@ -48,19 +49,19 @@ class RejectedByKubeletCheck(StartupCheck):
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
         then = "" if stuck.is_replaced else ", then run the Pods again"
-        remedies = untested_remedy("repairNode", remedy + then, kubectl("describe", "node", node))
+        remedies = untested_remedy(Fix.REPAIR_NODE, remedy + then, kubectl("describe", "node", node))
         if sysctl := kubelet.parse_forbidden_sysctl(message):
             meaning = f"it does not allow the sysctl {sysctl}"
             remedies = (
                 *untested_remedy(
-                    "fixTemplate", f"submit it again without {sysctl} in securityContext.sysctls"
+                    Fix.FIX_TEMPLATE, f"submit it again without {sysctl} in securityContext.sysctls"
                 ),
-                *untested_remedy("repairNode", f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
+                *untested_remedy(Fix.REPAIR_NODE, f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
             )
         elif resource and _template_sets_node_name(case, node):
             meaning += ", and nodeName in the template bypasses the scheduler"
             change = f"submit it again without nodeName, or with a lower request for {resource}"
-            remedies = untested_remedy("fixTemplate", change)
+            remedies = untested_remedy(Fix.FIX_TEMPLATE, change)
         reported = (f"the kubelet reported {reason}", f": {meaning}" if meaning else "")
         return PodFault(
             self.codes[0],
@@ -75,7 +76,7 @@ class RejectedByKubeletCheck(StartupCheck):
     def _eviction_fault(self, stuck: StuckPod) -> PodFault:
         why = "the kubelet evicted it, for a limit of the Pod or a shortage on the node"
         remedy = untested_remedy(
-            "fixTemplate", "request more of the resource that the kubelet names, or use less of it"
+            Fix.FIX_TEMPLATE, "request more of the resource that the kubelet names, or use less of it"
         )
         said = stuck.quote_kubelet("Evicted", stuck.status.get("message") or "")
         return PodFault(
@@ -106,7 +107,9 @@ class LostNodeCheck(StartupCheck):
         delete = kubectl_delete(stuck.ref)
         if node not in state.node_records:
             why = "the node is not among the Nodes of the cluster"
-            remedy = untested_remedy("delete", "delete these Pods, so that new ones get other nodes", delete)
+            remedy = untested_remedy(
+                Fix.DELETE, "delete these Pods, so that new ones get other nodes", delete
+            )
             return PodFault(
                 self.codes[1], f"{happens} on a node that is gone", ((why,),), remedy, names_nodes=True
             )
@@ -117,7 +120,7 @@ class LostNodeCheck(StartupCheck):
         if was_running:
             why, quote = "the kubelet of the node does not answer, so the phase Running is out of date", None
         remedy = untested_remedy(
-            "repairNode", "repair the node, or delete these Pods", kubectl("describe", "node", node)
+            Fix.REPAIR_NODE, "repair the node, or delete these Pods", kubectl("describe", "node", node)
         )
         return PodFault(
             self.codes[0],

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Quoted
+from ganger.domain.findings.finding import Effect, Fix, Quoted
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -40,7 +40,7 @@ class InitContainerRunningCheck(StartupCheck):
             self.codes[0],
             "cannot start before an init container ends",
             ((f"{name} still runs", ", after a restart" if container.restarts else ""),),
-            untested_remedy("readLogs", f"read in the log of {name} what it waits for", logs),
+            untested_remedy(Fix.READ_LOGS, f"read in the log of {name} what it waits for", logs),
             status=Effect.WAITS,
             since=container.began,
         )
@@ -119,7 +119,7 @@ class StartupInProgressCheck(StartupCheck):
 
 def _still_starting_fault(code: str, stuck: StuckPod, why: str, since: int, quote: Quoted | None) -> PodFault:
     remedy = untested_remedy(
-        "wait",
+        Fix.WAIT,
         "wait; if it takes too long, read the Events of the Pod",
         kubectl_on_object("describe", stuck.ref),
     )

@@ -48,7 +48,7 @@ def closed_domains_for_group(state: State, group: Group, pod: Pod, now: int) -> 
     leaves = [state.members_of(leaf) for leaf in state.leaf_group_keys(group.kind, group.key)]
     needed = sum(state.pods[key].spec.shape == pod.spec.shape for each in leaves for key in each.pending)
     if group.kind == POD_GROUP:
-        needed = min(needed, group.min_count - len(state.members_of(group.key).bound))
+        needed = min(needed, state.count_missing_pods(group))
     return domains_needing_closed_nodes(nodes.room_around_closed_nodes(group.topology_key), needed)
 
 

@@ -11,9 +11,9 @@ from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.volumes import volume_obstacles
@@ -47,7 +47,7 @@ def _bound_pods_with_affinity(state: State, shape: PodShape) -> Iterator[PodOnNo
 
     def rank(pod: Pod) -> tuple[bool, bool]:
         is_usable = (node := str(pod.node)) in state.nodes and fits_if_empty(state.nodes.facts(node), shape)
-        return not is_usable, is_expected_to_end(pod)
+        return not is_usable, ends_by_itself(state, pod)
 
     for pod in sorted((pod for pod in state.bound_pods() if pod.spec.peer.terms), key=rank):
         yield PodOnNode(str(pod.key), str(pod.node), pod.spec.peer)

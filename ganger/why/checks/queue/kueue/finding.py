@@ -33,8 +33,6 @@ def kueue_finding(
     clauses: Sequence[Phrase],
     remedies: Iterable[Remedy] = (),
     status: Effect | None = None,
-    *,
-    is_used_by_others: bool | None = False,
 ) -> Finding:
     """Build a finding that quotes Kueue's message. It sets `agrees` if both or neither blame the quota."""
     quote = queued.kueue_message
@@ -47,5 +45,4 @@ def kueue_finding(
         said=quote,
         agrees=is_same or None,
         remedies=tuple(remedies),
-        is_used_by_others=is_used_by_others,
     )

@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.finding import Finding, Fix
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
@@ -18,8 +18,11 @@ from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_advice
-from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
+from ganger.why.checks.awaited.quota_users import (
+    MAX_EXAMINED_JOBS,
+    should_examine_other_jobs,
+    with_quota_user_advice,
+)
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import (
@@ -102,13 +105,11 @@ class KueueQuotaCheck(Check):
             Code.QUEUE_QUOTA_EXCEEDED if short_flavors else Code.QUEUE_NO_FLAVOR,
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
-            is_used_by_others=any(
-                all(each.request <= each.most for each in short) for short in short_flavors
-            ),
         )
         # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
-        never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
+        exceeds = (any(each.request > each.most for each in short) for short in short_flavors)
+        never = is_plain and bool(short_flavors) and all(exceeds)
         yield _with_jobs_to_wait_for(queued, queue, replace(found_short, never=never))
 
 
@@ -392,7 +393,7 @@ class UncoveredResourceCheck(Check):
                 )
             amounts = " and ".join(f"{format_amount(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
-            remedies.append(set_resource_groups_remedy("coverResource", phrase, queue.node, groups))
+            remedies.append(set_resource_groups_remedy(Fix.COVER_RESOURCE, phrase, queue.node, groups))
         yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
 
 
@@ -411,8 +412,8 @@ def _limit_range_default_clauses(case: Case, names: tuple[str, ...]) -> Iterator
 
 
 def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
-    """Add to `finding` which jobs must end to free enough quota, and which quota users are stalled."""
-    if not (should_examine_other_jobs(queued.case) and finding.is_used_by_others):
+    """Add to `finding` which jobs must end to free enough quota."""
+    if not (should_examine_other_jobs(queued.case) and finding.is_contention):
         return finding
     tree, flavors = (
         queued.quota_tree,

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
@@ -129,7 +129,7 @@ def _other_flavor_remedies(
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)
             yield remedies.set_fields_remedy(
-                "tolerate", phrase, RESOURCE_FLAVOR, each.flavor, (("spec", "tolerations"), tolerations)
+                Fix.TOLERATE, phrase, RESOURCE_FLAVOR, each.flavor, (("spec", "tolerations"), tolerations)
             )
     earlier = [each for each in queued.admission.grades if each.chosen and each not in failed]
     for taken in earlier[:1] if len(failed) > 1 else ():
@@ -137,7 +137,7 @@ def _other_flavor_remedies(
         for group in groups:
             group["flavors"].sort(key=lambda flavor, last=taken.flavor: flavor["name"] == last)
         phrase = (f"list flavor {taken.flavor} last in ClusterQueue {queue.name}",)
-        yield remedies.set_resource_groups_remedy("reorderFlavors", phrase, queue.node, groups)
+        yield remedies.set_resource_groups_remedy(Fix.REORDER_FLAVORS, phrase, queue.node, groups)
 
 
 def _fewer_pods_remedies(

@@ -10,6 +10,7 @@ from ganger.domain.findings.commands import kubectl_patch, kubectl_replace_field
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.readable_amounts import format_amount, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.quota.objects import FlavorResource, QuotaNode
@@ -26,7 +27,7 @@ _MOST_ALTERNATIVES: Final = 2
 
 
 def set_fields_remedy(
-    kind: str, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]
+    kind: RemedyKind, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]
 ) -> Remedy:
     """Return a remedy that sets `fields` of an object. The value None removes a field."""
     ref = Ref.parse(f"{of.kind.name}/{key}")
@@ -56,7 +57,7 @@ def queue_policy_remedy(queue: str, field: str, value: str | int) -> Remedy:
     path = ("spec", *field.split("."))
     name = ".".join(path[-2:]) if path[-1] == "policy" else path[-1]
     phrase = (f"set {name} of ClusterQueue {queue} to {value}",)
-    return set_fields_remedy("changeQueuePolicy", phrase, CLUSTER_QUEUE, queue, (path, value))
+    return set_fields_remedy(Fix.CHANGE_QUEUE_POLICY, phrase, CLUSTER_QUEUE, queue, (path, value))
 
 
 def editable_resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
@@ -65,7 +66,9 @@ def editable_resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Ma
     return list((manifest.get("spec") or {}).get("resourceGroups") or ())
 
 
-def set_resource_groups_remedy(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
+def set_resource_groups_remedy(
+    kind: RemedyKind, phrase: Phrase, node: QuotaNode, groups: list[Manifest]
+) -> Remedy:
     return set_fields_remedy(
         kind, phrase, _kind_of_quota_node(node), node.name, (("spec", "resourceGroups"), groups)
     )
@@ -99,7 +102,7 @@ def raise_quota_remedy(
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
-    remedy = set_fields_remedy("raiseQuota", phrase, _kind_of_quota_node(node), node.name, *fields)
+    remedy = set_fields_remedy(Fix.RAISE_QUOTA, phrase, _kind_of_quota_node(node), node.name, *fields)
     if len(fields) == 1:
         return remedy
     command = kubectl_replace_fields(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
@@ -120,17 +123,17 @@ def switch_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
             offered += 1
             phrase = (f"submit it to LocalQueue {local.name}",)
             yield _relabel_job_remedy(
-                queued, "useQueue", phrase, {QUEUE_LABEL: local.name}, queueName=local.name
+                queued, Fix.USE_QUEUE, phrase, {QUEUE_LABEL: local.name}, queueName=local.name
             )
 
 
 def priority_class_remedy(queued: QueuedWorkload, name: str, value: int) -> Remedy:
     phrase = (f"submit it with WorkloadPriorityClass {name}",)
-    return _relabel_job_remedy(queued, "usePriorityClass", phrase, {PRIORITY_LABEL: name}, priority=value)
+    return _relabel_job_remedy(queued, Fix.USE_PRIORITY_CLASS, phrase, {PRIORITY_LABEL: name}, priority=value)
 
 
 def _relabel_job_remedy(
-    queued: QueuedWorkload, kind: str, phrase: Phrase, labels: dict[str, str], **spec: object
+    queued: QueuedWorkload, kind: RemedyKind, phrase: Phrase, labels: dict[str, str], **spec: object
 ) -> Remedy:
     """Return a remedy that sets labels on the job, and the matching spec fields on its Workload."""
     key, top = queued.workload.key, queued.top_level_part

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.node_selectors import selector_text, selects_labels
 from ganger.domain.kube.pod_affinity import NAME_LABEL
@@ -85,7 +85,7 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
         "queue.objectMissing",
         [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
         [priority_class_remedy(queued, *each) for each in classes[:2]]
-        or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
+        or [Remedy(kind=Fix.CREATE_OBJECT, phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
 
 
@@ -96,7 +96,7 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
             workload = Ref("Workload", own.namespace, own.name)
             phrase = ("set spec.active of ", workload, " to true")
             remedy = set_fields_remedy(
-                "activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True)
+                Fix.ACTIVATE, phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True)
             )
             clause: Phrase = (Kueue().reactivation_advice(own.name, "Deactivated"),)
             return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
@@ -120,7 +120,7 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
         case "held":
             phrase = ("set stopPolicy of ", ref, " to None")
             remedy = set_fields_remedy(
-                "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
+                Fix.RESUME_QUEUE, phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
             )
             clause = (ref, f" has stopPolicy {stop.value}")
             return kueue_finding(queued, "queue.stopped", [clause], [remedy, *switch_queue_remedies(queued)])
@@ -142,8 +142,8 @@ def _not_enqueued_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         names = f": {stop.value}" if stop.field == ADMISSION_GATES else ""
         why = f"it has the annotation {ADMISSION_GATES}{names}"
         then = "find out why the controller that the annotation names has not removed it"
-    found = kueue_finding(queued, "queue.keptOut", [(why,)], [Remedy(kind="liftHold", phrase=(then,))])
-    return replace(found, is_used_by_others=None)
+    found = kueue_finding(queued, "queue.keptOut", [(why,)], [Remedy(kind=Fix.LIFT_HOLD, phrase=(then,))])
+    return replace(found, is_unmodelled=True)
 
 
 def _backoff_clauses(queued: QueuedWorkload) -> Iterator[Phrase]:
@@ -166,7 +166,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
     if queue.namespace_selector is None:
         clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
-        remedy = set_fields_remedy("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
+        remedy = set_fields_remedy(Fix.SELECT_NAMESPACE, (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
         return kueue_finding(
             queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *switch_queue_remedies(queued)]
         )
@@ -183,7 +183,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
     if any(each.key in labels for each in unmet):  # other queues and policies may select the present value
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select Namespace {namespace}"
         edit = kubectl("edit", "clusterqueue", queue.name)
-        remedy = Remedy(kind="selectNamespace", phrase=(phrase,), commands=(edit,))
+        remedy = Remedy(kind=Fix.SELECT_NAMESPACE, phrase=(phrase,), commands=(edit,))
     else:
         remedy = _label_namespace_remedy(
             namespace, {each.key: next(iter(each.values), "true") for each in unmet}
@@ -199,7 +199,7 @@ def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
 
     words = [f"{key}={value}" for key, value in labels.items()]
     return Remedy(
-        kind="selectNamespace",
+        kind=Fix.SELECT_NAMESPACE,
         phrase=(f"label Namespace {namespace} with {', '.join(words)}",),
         edits=(ChangeObject("Namespace", namespace, add_labels),),
         commands=(kubectl("label", "namespace", namespace, *words),),
@@ -208,7 +208,7 @@ def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
 
 def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
     clauses: list[Phrase] = [(ref, " does not exist")]
-    create = Remedy(kind="createObject", phrase=("create ", ref))
+    create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref))
     if ref.kind == "LocalQueue":
         known = sorted(
             each.name for each in queued.objects.local_queues.values() if each.namespace == ref.namespace

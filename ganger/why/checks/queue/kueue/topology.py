@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.quota.objects import KueuePodSet
@@ -34,14 +34,14 @@ class KueueTopologyCheck(Check):
         admission = queued.admission
         if admission.outcome != "waits" or admission.stops or admission.uncovered:
             return
-        too_large = (_never_fits_finding(queued, pods) for pods in queued.workload.pod_sets)
+        too_large = (_too_large_finding(queued, pods) for pods in queued.workload.pod_sets)
         if never := next(filter(None, too_large), None):
             yield never
         elif admission.no_topology:
             yield _no_domain_room_finding(queued)
 
 
-def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
+def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
     """Return a finding if the pod set fits no topology domain of any flavor, even when empty; else None."""
     level, groups = pods.required_topology, queued.queue.groups if queued.queue else ()
     if not (level or queued.admission.no_topology):
@@ -73,7 +73,7 @@ def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | 
         remedies += filter(None, [fewer_pods_remedy(queued.case, by=pods.count - largest[flavor])])
     if not remedies:
         larger = f"add nodes to flavor {flavor} that suit its Pods, or make the job smaller"
-        remedies.append(Remedy(kind="nextStep", phrase=(larger,)))
+        remedies.append(Remedy(kind=Fix.NEXT_STEP, phrase=(larger,)))
     clauses = [*_required_topology_clauses(pods), (limit,), *closed]
     return replace(kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies), never=True)
 
@@ -112,7 +112,7 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
         required := [each for each in sets.values() if each.required_topology]
     ):
         remedies.append(_prefer_topology_remedy(queued, required))
-    return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies, is_used_by_others=True)
+    return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies)
 
 
 def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
@@ -140,7 +140,7 @@ def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet])
     ]
     ref = top.ref if top else queued.case.ref
     return Remedy(
-        kind="changeTemplate",
+        kind=Fix.CHANGE_TEMPLATE,
         phrase=("submit ", ref, f" with {PREFERRED_TOPOLOGY} instead of the required topology"),
         edits=template_edits(top, paths, make_topology_preferred) if top else (),
         subjects=(ref.subject,),

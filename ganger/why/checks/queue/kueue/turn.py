@@ -5,13 +5,11 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.blocking_jobs import with_stalled_job_ahead
-from ganger.why.checks.awaited.ending_jobs import strict_fifo_blocker
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy, switch_queue_remedies
@@ -37,8 +35,7 @@ class BehindOtherWorkloadCheck(Check):
             or queued.admission.outcome != "waits"
         ):
             return
-        blocker, passes = strict_fifo_blocker(queued)
-        if (ahead := blocker or queued.admission.ahead) is not None:
+        if (ahead := queued.admission.ahead) is not None:
             name = queued.queue.name
             clauses: list[Phrase] = [
                 (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
@@ -48,10 +45,7 @@ class BehindOtherWorkloadCheck(Check):
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
                 *switch_queue_remedies(queued),
             ]
-            found = kueue_finding(
-                queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies, is_used_by_others=passes
-            )
-            yield with_stalled_job_ahead(case, found, queued.job_of(ahead))
+            yield kueue_finding(queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies)
         for key in queued.admission.blocked_by[:_MAX_NAMED_BLOCKERS]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
@@ -62,7 +56,6 @@ class BehindOtherWorkloadCheck(Check):
                     Code.QUEUE_BEHIND_ANOTHER,
                     [first],
                     switch_queue_remedies(queued),
-                    is_used_by_others=True,
                 )
                 continue
             clauses = [
@@ -73,10 +66,7 @@ class BehindOtherWorkloadCheck(Check):
                 queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
                 queue_policy_remedy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            found = kueue_finding(
-                queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies, is_used_by_others=True
-            )
-            yield with_stalled_job_ahead(case, found, queued.job_of(key))
+            yield kueue_finding(queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies)
 
 
 class HasQuotaNotAdmittedCheck(Check):
@@ -126,7 +116,7 @@ def _has_quota_finding(queued: QueuedWorkload) -> Finding:
     waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
     if not admission.victims and queued.awaits_retry:
         freed = ("that quota has just become free; Kueue's message is older",)
-        retry = Remedy(kind=WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
+        retry = Remedy(kind=Fix.WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
         return replace(waits, clauses=(*clauses, freed), remedies=(retry,))
     if not queued.kueue_contradicts_model:
         return waits

@@ -1,6 +1,6 @@
 """The queue position of a job among the other jobs that wait for the same quota or the same nodes."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -9,6 +9,7 @@ from ganger.domain.describing.queue_listing import queue_sort_key
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
@@ -16,9 +17,9 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import may_fit_later_or_preempt
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
+from ganger.why.outlook.later_copies import copy_after_running_jobs
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -84,32 +85,24 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     state, entity = case.state, None if case.unit is None else case.unit.entity
     if entity is None:
         return competitors_in_gang_queue(case) if state.read_objects else None
-    usage, empty, pods = (
-        state.nodes.usage_for_cycle(),
-        FreeRoom(state, is_empty=True),
-        list(state.pending_pods_of(entity)),
-    )
+    usage, pods = state.nodes.usage_for_cycle(), list(state.pending_pods_of(entity))
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
-    allowed, competes_cache = node_eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
+    allowed, competes_cache = node_eligibility(usage, asking.spec.shape).allowed, dict[Hashable, bool]()
     own_nodes = FreeRoom(state, is_empty=True)
     own_nodes.exclude_nodes(compress(usage.names, ~allowed))
 
+    def shares_nodes(shape: PodShape) -> bool:
+        if state.devices.classes:  # no count covers devices
+            return bool((node_eligibility(usage, shape).allowed & allowed).any())
+        return own_nodes.may_fit_demand(single_pods_demand(shape, 1, 0, ""))
+
     def competes_for_nodes(waiting: Entity | Pod, demand: Demand) -> bool:
-        if demand not in competes_cache:
-            shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
-            if state.devices.classes:  # no count covers devices
-                competes_cache[demand] = any(
-                    (node_eligibility(usage, shape).allowed & allowed).any() for shape in shapes
-                )
-            else:
-                shares_nodes = any(
-                    own_nodes.may_fit_demand(single_pods_demand(shape, 1, 0, "")) for shape in shapes
-                )
-                competes_cache[demand] = shares_nodes and empty.may_fit_demand(demand)
         pod = waiting if isinstance(waiting, Pod) else next(state.pending_pods_of(waiting))
-        return competes_cache[demand] and (
-            bool(state.devices.classes) or may_fit_later_or_preempt(case, demand, pod)
-        )
+        likeness = demand, pod.spec.preemption_policy, state.has_affinity_terms and pod.spec.peer
+        if likeness not in competes_cache:
+            shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
+            competes_cache[likeness] = any(map(shares_nodes, shapes)) and _gets_nodes_later(case, pod, demand)
+        return competes_cache[likeness]
 
     others = [
         (scheduling_order_key(case, each), each)
@@ -124,6 +117,16 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
         (job_of_pod_or_entity(case, each) for at, each in others if at >= place),
         job_of_queried_object(case),
     )
+
+
+def _gets_nodes_later(case: Case, pod: Pod, demand: Demand) -> bool:
+    """Whether the waiting `pod` of another job gets a node once the running jobs have ended."""
+    trial = copy_after_running_jobs(case).trial
+    entity = trial.state.queue.entities.get(trial.state.entity_name(pod))
+    if entity is None or entity.gate is not None:  # it is for another scheduler, or its job has ended
+        return FreeRoom(trial.state).may_fit_demand(demand)
+    attempt = trial.decide(entity).attempt
+    return attempt.outcome == "scheduled" or bool(attempt.victims)
 
 
 def scarcest_resource(queued: "QueuedWorkload") -> str | None:

@@ -1,0 +1,129 @@
+"""The kinds of remedy, each with its harm. `harm.py` orders remedies by it."""
+
+import enum
+from collections.abc import Iterable
+from typing import Final, Self
+
+
+class Harm(enum.IntEnum):
+    """How disruptive a remedy is, from least to most."""
+
+    AS_MEANT = enum.auto()
+    """A misspelt value is corrected, so the job becomes what its user meant."""
+    NOTHING = enum.auto()
+    MORE_NODES = enum.auto()
+    OTHER_PLACE = enum.auto()
+    """The job gets another queue or priority."""
+    FEWER_PODS = enum.auto()
+    RECREATES = enum.auto()
+    OTHER_NODES = enum.auto()
+    """The cluster gets a kind of node, or a size of rack, that it does not have."""
+    OTHER_REQUESTS = enum.auto()
+    LIFTS_POLICY = enum.auto()
+    """A rule that protects a namespace or the cluster goes, for all later jobs too."""
+
+
+class RemedyKind(str):
+    """The name of a kind of remedy in JSON. No kind can be made without its harm, also none of a plugin."""
+
+    __slots__ = ("harm",)
+    harm: Harm
+
+    def __new__(cls, name: str, harm: Harm) -> Self:
+        kind = super().__new__(cls, name)
+        kind.harm = harm
+        return kind
+
+    def __reduce__(self) -> tuple[type[Self], tuple[str, Harm]]:
+        return type(self), (str(self), self.harm)
+
+    @classmethod
+    def combined(cls, kinds: Iterable["RemedyKind"]) -> Self:
+        """Return the kind of a remedy with several parts. It counts as its worst part."""
+        every = list(kinds)
+        return cls("+".join(every), max(each.harm for each in every))
+
+
+class Fix:
+    """The kinds that ganger proposes. Pods that a remedy stops are counted apart, in `Remedy.loses`."""
+
+    ACTIVATE: Final = RemedyKind("activate", Harm.NOTHING)
+    ADD_NODES: Final = RemedyKind("addNodes", Harm.MORE_NODES)
+    AGREE: Final = RemedyKind("agree", Harm.NOTHING)
+    ASK_ABOUT: Final = RemedyKind("askAbout", Harm.NOTHING)
+    CHANGE_LIMIT_RANGE: Final = RemedyKind("changeLimitRange", Harm.LIFTS_POLICY)
+    CHANGE_ORDER: Final = RemedyKind("changeOrder", Harm.RECREATES)
+    CHANGE_POD_SECURITY: Final = RemedyKind("changePodSecurity", Harm.LIFTS_POLICY)
+    CHANGE_QUEUE: Final = RemedyKind("changeQueue", Harm.NOTHING)
+    CHANGE_QUEUE_POLICY: Final = RemedyKind("changeQueuePolicy", Harm.NOTHING)
+    CHANGE_SCHEDULE: Final = RemedyKind("changeSchedule", Harm.NOTHING)
+    CHANGE_SCHEDULER: Final = RemedyKind("changeScheduler", Harm.RECREATES)
+    CHANGE_STRATEGY: Final = RemedyKind("changeStrategy", Harm.NOTHING)
+    CHANGE_TEMPLATE: Final = RemedyKind("changeTemplate", Harm.RECREATES)
+    CHECK_CONTROLLER: Final = RemedyKind("checkController", Harm.NOTHING)
+    CHECK_JOB: Final = RemedyKind("checkJob", Harm.NOTHING)
+    CHECK_POD: Final = RemedyKind("checkPod", Harm.NOTHING)
+    CONFIGURE: Final = RemedyKind("configure", Harm.NOTHING)
+    CORRECT_VALUE: Final = RemedyKind("correctValue", Harm.AS_MEANT)
+    COVER_RESOURCE: Final = RemedyKind("coverResource", Harm.NOTHING)
+    CREATE: Final = RemedyKind("create", Harm.NOTHING)
+    CREATE_OBJECT: Final = RemedyKind("createObject", Harm.NOTHING)
+    DELETE: Final = RemedyKind("delete", Harm.NOTHING)
+    DELETE_MEMBERS: Final = RemedyKind("deleteMembers", Harm.NOTHING)
+    DELETE_OBJECT: Final = RemedyKind("deleteObject", Harm.NOTHING)
+    DELETE_POLICY: Final = RemedyKind("deletePolicy", Harm.LIFTS_POLICY)
+    DROP_CONSTRAINT: Final = RemedyKind("dropConstraint", Harm.RECREATES)
+    DROP_REQUEST: Final = RemedyKind("dropRequest", Harm.OTHER_REQUESTS)
+    FIX_BINDING: Final = RemedyKind("fixBinding", Harm.NOTHING)
+    FIX_IMAGE: Final = RemedyKind("fixImage", Harm.NOTHING)
+    FIX_MINIMUM: Final = RemedyKind("fixMinimum", Harm.FEWER_PODS)
+    FIX_PROBE: Final = RemedyKind("fixProbe", Harm.NOTHING)
+    FIX_TEMPLATE: Final = RemedyKind("fixTemplate", Harm.RECREATES)
+    FIX_TOPOLOGY: Final = RemedyKind("fixTopology", Harm.NOTHING)
+    FIX_VOLUME: Final = RemedyKind("fixVolume", Harm.NOTHING)
+    LABEL_GPU_MEMORY: Final = RemedyKind("labelGpuMemory", Harm.NOTHING)
+    LABEL_NODES: Final = RemedyKind("labelNodes", Harm.NOTHING)
+    LIFT_HOLD: Final = RemedyKind("liftHold", Harm.NOTHING)
+    LOWER_GPU_MEMORY: Final = RemedyKind("lowerGpuMemory", Harm.OTHER_REQUESTS)
+    LOWER_MINIMUM: Final = RemedyKind("lowerMinimum", Harm.FEWER_PODS)
+    LOWER_REQUEST: Final = RemedyKind("lowerRequest", Harm.OTHER_REQUESTS)
+    MAKE_PREEMPTIBLE: Final = RemedyKind("makePreemptible", Harm.OTHER_PLACE)
+    MATCH_SIZES: Final = RemedyKind("matchSizes", Harm.NOTHING)
+    NEXT_STEP: Final = RemedyKind("nextStep", Harm.NOTHING)
+    PREEMPT_OTHERS: Final = RemedyKind("preemptOthers", Harm.LIFTS_POLICY)
+    PROTECT_NODES: Final = RemedyKind("protectNodes", Harm.NOTHING)
+    RAISE_MAX_PODS: Final = RemedyKind("raiseMaxPods", Harm.NOTHING)
+    RAISE_PRIORITY: Final = RemedyKind("raisePriority", Harm.RECREATES)
+    RAISE_QUOTA: Final = RemedyKind("raiseQuota", Harm.NOTHING)
+    READ_LOGS: Final = RemedyKind("readLogs", Harm.NOTHING)
+    READ_WARNING: Final = RemedyKind("readWarning", Harm.NOTHING)
+    REMOVE_GATES: Final = RemedyKind("removeGates", Harm.NOTHING)
+    RENAME_RESOURCE: Final = RemedyKind("renameResource", Harm.AS_MEANT)
+    REORDER: Final = RemedyKind("reorder", Harm.RECREATES)
+    REORDER_FLAVORS: Final = RemedyKind("reorderFlavors", Harm.NOTHING)
+    REPAIR_DEVICES: Final = RemedyKind("repairDevices", Harm.NOTHING)
+    REPAIR_NODE: Final = RemedyKind("repairNode", Harm.NOTHING)
+    REPAIR_OTHER_JOB: Final = RemedyKind("repairOtherJob", Harm.NOTHING)
+    REPAIR_WEBHOOK: Final = RemedyKind("repairWebhook", Harm.NOTHING)
+    RESUBMIT: Final = RemedyKind("resubmit", Harm.RECREATES)
+    RESUME: Final = RemedyKind("resume", Harm.NOTHING)
+    RESUME_QUEUE: Final = RemedyKind("resumeQueue", Harm.NOTHING)
+    RETRY: Final = RemedyKind("retry", Harm.NOTHING)
+    RUN_NOW: Final = RemedyKind("runNow", Harm.NOTHING)
+    SCALE: Final = RemedyKind("scale", Harm.NOTHING)
+    SCALE_UP: Final = RemedyKind("scaleUp", Harm.MORE_NODES)
+    SELECT_NAMESPACE: Final = RemedyKind("selectNamespace", Harm.LIFTS_POLICY)
+    START_BINDER: Final = RemedyKind("startBinder", Harm.NOTHING)
+    START_SCHEDULER: Final = RemedyKind("startScheduler", Harm.NOTHING)
+    TOLERATE: Final = RemedyKind("tolerate", Harm.RECREATES)
+    UNCORDON: Final = RemedyKind("uncordon", Harm.NOTHING)
+    UNTAINT: Final = RemedyKind("untaint", Harm.NOTHING)
+    UNTAINT_DEVICES: Final = RemedyKind("untaintDevices", Harm.NOTHING)
+    USE_GANGS: Final = RemedyKind("useGangs", Harm.RECREATES)
+    USE_POLICY_GPU: Final = RemedyKind("usePolicyGpu", Harm.NOTHING)
+    USE_PRIORITY_CLASS: Final = RemedyKind("usePriorityClass", Harm.OTHER_PLACE)
+    USE_QUEUE: Final = RemedyKind("useQueue", Harm.OTHER_PLACE)
+    WAIT: Final = RemedyKind("wait", Harm.NOTHING)
+    WAIT_FOR_JOBS: Final = RemedyKind("waitForJobs", Harm.NOTHING)
+    WAIT_FOR_RETRY: Final = RemedyKind("waitForRetry", Harm.NOTHING)
+    WATCH_NAMESPACE: Final = RemedyKind("watchNamespace", Harm.NOTHING)

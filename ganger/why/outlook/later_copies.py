@@ -1,0 +1,179 @@
+"""Copies of a cluster on which other jobs have ended. All jobs of a State share them."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
+
+from msgspec import Raw
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
+from ganger.domain.kube.pod_affinity import term_selects_peer
+from ganger.domain.log.events import ObjectGone, PodUpdated
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
+from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
+from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
+from ganger.why.trial.editing import group_deleted_event, pod_deleted_event
+from ganger.why.trial.setbacks import is_termination_overdue
+from ganger.why.trial.trial import Trial
+
+_SUCCEEDED: Final = Raw(b'{"phase":"Succeeded"}')
+
+
+@dataclass(frozen=True)
+class LaterCopy:
+    """A copy of a cluster on which some jobs have ended, and no node is reserved for any job.
+
+    `ended` has the jobs, Pods and groups that had to start there before they could end.
+    """
+
+    trial: Trial
+    ended: frozenset[Ref] = frozenset()
+    common: dict[object, object] = field(default_factory=dict)
+
+    def case_of(self, case: Case) -> Case:
+        """Return the Case of the same job on this copy."""
+        later = replace(case.in_trial_state(self.trial), level=0, common=self.common, tests_next_pod=True)
+        return later.with_foreign_pods_queued()
+
+    def after_end_of(self, case: Case, jobs: Collection[Ref]) -> "LaterCopy":
+        """Return a further copy, on which `jobs` have got all their Pods, and have ended."""
+        trial, others = self.trial.fork(), list(map(case.for_other_job, jobs))
+        _end_jobs(trial, others)
+        trial.release_claims_and_reservations()
+        subjects = [pod.subject for other in others for pod in other.job.pods]
+        subjects += (group.subject for other in others for group in own_groups_of(other))
+        return LaterCopy(trial, self.ended.union(jobs, map(Ref.parse, subjects)))
+
+
+class Users(NamedTuple):
+    """The jobs that use nodes: those that run and will end, and those that lack Pods or are stalled.
+
+    A plain Job of which only some Pods run is in both lists.
+    """
+
+    ending: list[Ref]
+    doubtful: list[Ref]
+
+
+def users_of_nodes(case: Case) -> Users:
+    """Return the jobs with Pods on nodes, but no service that runs."""
+    return case.cached_for_all_jobs(_find_users_of_nodes)
+
+
+def _find_users_of_nodes(case: Case) -> Users:
+    pods = (pod for pod in case.state.bound_pods() if pod.deletion is None)
+    users = Users([], [])
+    for job in dict.fromkeys(
+        running_job_of(case, pod) for pod in pods if pod_will_end(case, pod) or not is_pod_running(case, pod)
+    ):
+        if will_end := job_will_end(case, job):
+            users.ending.append(job)
+        if not will_end or _has_pods_to_come(case.for_other_job(job)):
+            users.doubtful.append(job)
+    return users
+
+
+def users_of_quota_alone(case: Case) -> list[Ref]:
+    """Return the jobs that may use quota although they have no Pod on a node."""
+    return case.cached_for_all_jobs(_find_users_of_quota_alone)
+
+
+def _find_users_of_quota_alone(case: Case) -> list[Ref]:
+    state, workloads = case.state, case.state.read_objects.get(KUEUE_WORKLOAD.name, {})
+    limited = {key.partition("/")[0] for key in state.read_objects.get(RESOURCE_QUOTA.name, ())}
+    pending = (pod for pod in state.pods.values() if pod.node is None and not pod.terminal)
+    jobs = [running_job_of(case, pod) for pod in pending if pod.namespace in limited]
+    gangs = (*state.groups.values(), *state.composites.values())
+    jobs += (case.job_of(each) for each in gangs if each.foreign and each.key not in workloads)
+    if CLUSTER_QUEUE.name in state.read_objects:
+        from ganger.why.case.kueue.queued_workload import KueueSnapshot
+
+        queues = case.cached_for_all_jobs(KueueSnapshot)
+        admitted = (each for each in queues.objects.workloads.values() if each.reservation)
+        jobs += (queues.job_of(each.key) for each in admitted if not each.finished)
+    return [job for job in dict.fromkeys(jobs) if not case.for_other_job(job).job.bound]
+
+
+def copy_after_running_jobs(case: Case) -> LaterCopy:
+    """Return the copy on which the jobs have ended that run now, except those that this job needs."""
+    scheduler = next((pod.spec.scheduler for pod in case.job.pending), "")
+    if not published_policy_events(case.state, scheduler):
+        scheduler = ""
+    spared = frozenset((*_own_running_job(case), *jobs_required_by_affinity(case)))
+    return case.cached_for_all_jobs(
+        lambda _: _end_running_jobs(case, spared, scheduler), (LaterCopy, spared, scheduler)
+    )
+
+
+def _own_running_job(case: Case) -> Iterator[Ref]:
+    """Yield the job of a waiting Pod or group if it runs without them: its end would be theirs, too."""
+    if (pod := next(iter((*case.job.pending, *case.job.bound)), None)) is not None:
+        own = case.for_other_job(running_job_of(case, pod))
+        if job_will_end(case, own.ref) and not _has_pods_to_come(own):
+            yield own.ref
+
+
+def jobs_required_by_affinity(case: Case) -> list[Ref]:
+    """Return the other running jobs whose Pods the required pod affinity of this job selects."""
+    peers = {pod.spec.peer.terms for pod in case.job.pending}
+    if not (terms := [term for each in peers if each for term in each.affinity]):
+        return []
+    state, own = case.state, {pod.key for pod in case.job.pods}
+    namespaces = state.nodes.pods_on_nodes.namespaces
+    near = (
+        pod
+        for pod in state.bound_pods()
+        if pod.key not in own and any(term_selects_peer(each, pod.spec.peer, namespaces) for each in terms)
+    )
+    return [job for job in {running_job_of(case, pod): None for pod in near} if job_will_end(case, job)]
+
+
+def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> LaterCopy:
+    state, trial = case.state, case.trial().with_published_policy(scheduler)
+    leaving = (pod for pod in state.bound_pods() if pod.deletion is not None)
+    trial.apply_events(
+        pod_deleted_event(pod) for pod in leaving if not is_termination_overdue(state, pod, case.now)
+    )
+    others = [case.for_other_job(job) for job in users_of_nodes(case).ending if job not in spared]
+    _end_pods(trial, (pod for other in others if _has_pods_to_come(other) for pod in other.job.bound))
+    _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])
+    trial.release_claims_and_reservations()
+    return LaterCopy(trial)
+
+
+def _has_pods_to_come(case: Case) -> bool:
+    """Whether the job goes on with its waiting Pods when those that run now have ended."""
+    return case.job.pods_need_each_other is None and not enough_pods_are_bound(case)
+
+
+def _end_pods(trial: Trial, pods: Iterable[Pod]) -> None:
+    """Let `pods` succeed. They stay, since a quota on the number of Pods still counts them."""
+    left = {pod.key: pod for each in pods if (pod := trial.state.pods.get(each.key)) and is_active(pod)}
+    trial.apply_events(PodUpdated(key=key, group=pod.group, status=_SUCCEEDED) for key, pod in left.items())
+    if cards := {dict(pod.labels).get(GROUP_LABEL) for pod in left.values()} - {None}:
+        _end_unused_kai_reservations(trial, cards)
+
+
+def _end_unused_kai_reservations(trial: Trial, cards: set[str | None]) -> None:
+    """KAI's binder deletes the Pod that reserves a shared GPU once no other Pod uses that GPU."""
+    pods = [(dict(pod.labels).get(GROUP_LABEL), pod) for pod in trial.state.bound_pods()]
+    unused = cards - {card for card, pod in pods if not is_kai_reservation_pod(pod)}
+    trial.apply_events(pod_deleted_event(pod) for card, pod in pods if card in unused)
+
+
+def _end_jobs(trial: Trial, jobs: Sequence[Case]) -> None:
+    """End the Pods of `jobs`, and remove the groups and Workloads by which they use quota."""
+    _end_pods(trial, (pod for each in jobs for pod in each.job.pods))
+    state, kind = trial.state, KUEUE_WORKLOAD.name
+    groups = {group.subject: group for each in jobs for group in own_groups_of(each)}
+    trial.apply_events(group_deleted_event(each) for each in groups.values() if state.group_of(each.subject))
+    for workload in dict.fromkeys(filter(None, map(unfinished_workload, jobs))):
+        if (stored := state.read_objects[kind].get(workload.key)) is not None:
+            trial.apply_events([ObjectGone(key=stored.key, kind=kind, uid=stored.uid)])

@@ -1,0 +1,277 @@
+"""Determines whether waiting helps a job. Every command and the metrics ask here, and no check decides it.
+
+A job that lacks nodes or quota is checked again on a copy of the cluster, on which the running jobs have
+ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only
+if it passes the same test. No step depends on a deadline or on the level of detail.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import cached_property
+from itertools import count
+from typing import Final, NamedTuple
+
+from ganger.advising.not_judged import UNREAD_PODS
+from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.why.case.case import Case
+from ganger.why.case.equal_jobs import representative_case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import pod_will_end
+from ganger.why.checks.awaited.stalled_jobs import describe_job_time_limit, diagnose_stalled_job
+from ganger.why.checks.reported_cause import with_reported_cause
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.started import enough_pods_are_bound
+from ganger.why.outlook.later_copies import (
+    LaterCopy,
+    copy_after_running_jobs,
+    jobs_required_by_affinity,
+    users_of_nodes,
+    users_of_quota_alone,
+)
+
+_NOT_WAITING: Final = frozenset(
+    (
+        Code.CONTROLLER_CHILD_FAILED,
+        Code.CONTROLLER_DEADLINE_EXCEEDED,
+        Code.CONTROLLER_DELETED,
+        Code.CONTROLLER_FAILED,
+        Code.CONTROLLER_NO_JOB_YET,
+        Code.CONTROLLER_SCALED_TO_ZERO,
+        Code.CONTROLLER_SUSPENDED,
+        Code.CONTROLLER_NEVER_DUE,
+        Code.QUEUE_DEACTIVATED,
+        Code.QUEUE_FINISHED,
+    )
+)
+_ROOM_IS_COMING: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_ROLLOUT)
+
+
+class Prospect(NamedTuple):
+    """The outlook of a job. `remains` is a cause that the end of other jobs does not lift, if one is known.
+
+    `is_tested` means that the outlook comes from a copy. `blocker` is a job ahead of it in a `StrictFIFO`
+    queue, which never gets its quota. `doubt` says what ganger cannot check on the copy.
+    """
+
+    outlook: Outlook
+    remains: Finding | None = None
+    is_tested: bool = False
+    blocker: Ref | None = None
+    doubt: Finding | None = None
+
+    @property
+    def needs_repair(self) -> bool:
+        return self.remains is not None or self.blocker is not None
+
+
+def prospect_of(case: Case, findings: Sequence[Finding]) -> Prospect:
+    """Return whether waiting helps a job that has not started. `findings` must not be empty."""
+    key = Prospect, case.ref, findings[0].code
+    return case.cached_for_all_jobs(lambda _: _find_prospect(case, with_reported_cause(case, findings)), key)
+
+
+def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
+    job, main = case.job, findings[0]
+    if main.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
+        main = next((each for each in findings if each.stage is Stage.STARTUP), main)
+    has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
+    if has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings):
+        return Prospect(Outlook.IDLE)
+    if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):
+        return Prospect(Outlook.WAITING)
+    if not main.needs_change:
+        return Prospect(Outlook.UNKNOWN)
+    if not main.is_contention:
+        return _prospect_of_lasting_cause(main, findings)
+    found = _test_on_copies(case, findings, main)
+    if found.outlook is Outlook.STUCK and not is_certain(main, findings):
+        return found._replace(outlook=Outlook.UNKNOWN)
+    return found
+
+
+def _is_under_way(cause: Finding, findings: Sequence[Finding]) -> bool:
+    """Whether something is under way that can lift `cause`, such as a new node."""
+    return any(
+        each.status is Effect.WAITS and (each.stage is not Stage.SCHEDULING or each.code in _ROOM_IS_COMING)
+        for each in findings
+        if each.stage is cause.stage
+    )
+
+
+def is_certain(cause: Finding, findings: Sequence[Finding]) -> bool:
+    """Whether the cluster does not contradict `cause`, and nothing at its stage is unknown or under way."""
+    if cause.agrees is False or cause.is_unmodelled:
+        return False
+    if cause.never and cause.stage is not Stage.SCHEDULING:
+        return True
+    beside = (each for each in findings if each.stage is cause.stage and not each.is_about_unread)
+    return not (_is_under_way(cause, findings) or any(each.status is Effect.UNKNOWN for each in beside))
+
+
+def _prospect_of_lasting_cause(cause: Finding, findings: Sequence[Finding]) -> Prospect:
+    outlook = Outlook.STUCK if is_certain(cause, findings) else Outlook.UNKNOWN
+    return Prospect(outlook, None if cause.is_unmodelled else cause)
+
+
+# The test on copies
+
+
+def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> Prospect:
+    ends, queued = ends_of_other_jobs(case, main), queued_workload(case)
+    likeness = case.job.pods_need_each_other, queued and (queued.workload.queue, queued.workload.priority)
+    found = representative_case(case).cached(
+        lambda _: ends.best_prospect(case.ref, lambda copy: _prospect_on(copy.case_of(case), findings)),
+        (_test_on_copies, main.code, likeness),
+    )
+    if found.outlook is Outlook.STUCK and len(jobs_required_by_affinity(case)) > 1:
+        return found._replace(outlook=Outlook.UNKNOWN)  # the end of only some of them may be enough
+    if found.outlook is Outlook.STUCK or queued is None or queued.has_reservation:
+        return found
+    from ganger.why.outlook.strict_order import blocking_workload
+
+    def prospect_in_queue(copy: LaterCopy) -> Prospect:
+        key = blocking_workload(queued, copy)
+        return found if key is None else Prospect(Outlook.STUCK, None, True, queued.job_of(key))
+
+    return ends.best_prospect(case.ref, prospect_in_queue)
+
+
+def findings_left_for_job_alone(after: Case, before: Sequence[Finding]) -> list[Finding]:
+    """Return the findings on a changed copy, ignoring Pods that are about to be created, and jobs ahead.
+
+    A copy creates all Pods of a changed template at once, but a real operator does not, so an earlier
+    circular-wait finding is carried over.
+    """
+    return [each for each in findings_left(after, before) if each.code not in BEHIND_CODES]
+
+
+def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:
+    left = findings_of(after)
+    if after.job.missing:
+        return [each for each in left if each.code != Code.SCHEDULING_MINIMUM]
+    return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
+
+
+def _prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
+    left = findings_left_for_job_alone(later, before)
+    if (cause := next((each for each in left if each.needs_change), None)) is None:
+        # A scheduler that names the lack of room which ganger finds has no objection of its own.
+        is_confirmed = any(
+            each.agrees and each.is_blocking and each.stage is Stage.SCHEDULING for each in before
+        )
+        doubts = (each for each in left if each.leaves_placement_open)
+        doubt = next((each for each in doubts if not is_confirmed or UNREAD_PODS in each.not_judged), None)
+        return Prospect(Outlook.UNKNOWN if doubt else Outlook.WAITING, is_tested=True, doubt=doubt)
+    found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True)
+    needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING
+    return found._replace(outlook=Outlook.UNKNOWN) if needs_proof and not _has_no_placement(later) else found
+
+
+def _has_no_placement(later: Case) -> bool:
+    """Whether a failed attempt is a proof. The scheduler never moves a Pod, so it can miss a placement."""
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
+    from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
+
+    if not any(users_of_nodes(later.original or later)):
+        return True  # no job ends, so the scheduler meets the same nodes again and again
+    plan = plan_job_with_all_pods(later)
+    if plan.entity is None or plan.entity.gate is not None or len(plan.pods) == 1:
+        return True
+    shape, *others = {pod.spec.shape for pod in plan.pods}
+    if not (others or shape.peer):  # then the order of the Pods makes no difference
+        return True
+    return check_feasibility(plan.trial.state, plan.entity, later.now).proof == INFEASIBLE
+
+
+class EndsOfOtherJobs:
+    """The copies on which more and more jobs have ended, made when they are first needed.
+
+    `stuck` has the cause of each job that uses nodes or quota, and was found never to start.
+    """
+
+    def __init__(self, case: Case, first: LaterCopy, *, with_quota: bool) -> None:
+        self._case, self._copies, self._with_quota = case, [first], with_quota
+        self._left: dict[Ref, Prospect] | None = None
+        self._is_complete = False
+
+    @cached_property
+    def doubtful_jobs(self) -> list[Ref]:
+        """The jobs that use nodes or quota, but are not known to run and end."""
+        case = self._case
+        return [*users_of_nodes(case).doubtful, *(users_of_quota_alone(case) if self._with_quota else ())]
+
+    def best_prospect(self, job: Ref, test: Callable[[LaterCopy], Prospect]) -> Prospect:
+        """Return the result of `test` on the first copy where waiting helps `job`, or else on the last."""
+        found = Prospect(Outlook.UNKNOWN)
+        for copy in self._copies_with(job):
+            if (found := test(copy)).outlook is Outlook.WAITING:
+                return found
+        hopeful = self._hopeful_copy(job) if found.outlook is Outlook.STUCK else None
+        if hopeful is not None and test(hopeful).outlook is not Outlook.STUCK:
+            return found._replace(outlook=Outlook.UNKNOWN)
+        return found
+
+    def last_copy_with(self, job: Ref) -> LaterCopy:
+        """Return the copy on which all other jobs have ended that are known to end."""
+        *_, last = self._copies_with(job)
+        return last
+
+    def cause_of_stuck_job(self, job: Ref) -> Finding | None:
+        """Return what keeps one of `doubtful_jobs` from starting for ever; None if nothing is known to."""
+        while self._add_copy():
+            pass
+        found = (self._left or {}).get(job)
+        return found.remains if found and found.outlook is Outlook.STUCK else None
+
+    def _copies_with(self, job: Ref) -> Iterator[LaterCopy]:
+        for index in count():
+            if (index == len(self._copies) and not self._add_copy()) or job in self._copies[index].ended:
+                return
+            yield self._copies[index]
+
+    def _add_copy(self) -> bool:
+        """Add a copy without the jobs that would start on the last one; return False if there is none."""
+        if self._is_complete:
+            return False
+        case, last = self._case, self._copies[-1]
+        jobs = filter(self._ends_if_started, self.doubtful_jobs) if self._left is None else self._left
+        tested = {job: _prospect_on(last.case_of(case.for_other_job(job)), ()) for job in jobs}
+        self._left = {job: each for job, each in tested.items() if each.outlook is not Outlook.WAITING}
+        if started := [job for job in tested if job not in self._left]:
+            self._copies.append(last.after_end_of(case, started))
+        self._is_complete = not started
+        return bool(started)
+
+    def _ends_if_started(self, job: Ref) -> bool:
+        case = self._case
+        pods = (pod for pod in case.for_other_job(job).job.pods if not pod.terminal)
+        return all(pod_will_end(case, pod) for pod in pods) and diagnose_stalled_job(case, job) is None
+
+    def _hopeful_copy(self, job: Ref) -> LaterCopy | None:
+        """Return a copy without the other jobs that may or may not end; None if there are none."""
+        case, last = self._case, self.last_copy_with(job)
+        own = {pod.key for pod in case.for_other_job(job).job.pods}
+        others = (each for each in map(case.for_other_job, self._jobs_that_may_end) if each.ref != job)
+        jobs = tuple(each.ref for each in others if own.isdisjoint(pod.key for pod in each.job.pods))
+        key = self, id(last), jobs
+        return case.cached_for_all_jobs(lambda _: last.after_end_of(case, jobs), key) if jobs else None
+
+    @cached_property
+    def _jobs_that_may_end(self) -> list[Ref]:
+        """The jobs that may start for all ganger knows, and the stuck ones that have a time limit."""
+        case, jobs = self._case, self.doubtful_jobs
+        stuck = (job for job in jobs if self.cause_of_stuck_job(job) or diagnose_stalled_job(case, job))
+        limited = [job for job in stuck if describe_job_time_limit(case.for_other_job(job))]
+        return [
+            *limited,
+            *(job for job, each in (self._left or {}).items() if each.outlook is Outlook.UNKNOWN),
+        ]
+
+
+def ends_of_other_jobs(case: Case, cause: Finding) -> EndsOfOtherJobs:
+    first, with_quota = copy_after_running_jobs(case), cause.stage is not Stage.SCHEDULING
+    return case.cached_for_all_jobs(
+        lambda _: EndsOfOtherJobs(case, first, with_quota=with_quota),
+        (EndsOfOtherJobs, id(first), with_quota),
+    )

@@ -1,0 +1,96 @@
+"""Names the stalled jobs whose removal would let a job start, with the remedies for them."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from msgspec import structs
+
+from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy
+from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS, should_examine_other_jobs
+from ganger.why.checks.awaited.stalled_jobs import (
+    StalledJob,
+    describe_unstartable_job,
+    diagnose_stalled_job,
+    edits_simulating_job_end,
+    job_exists,
+)
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.outlook.prospect import ends_of_other_jobs, findings_left_for_job_alone, prospect_of
+
+_MAX_JOBS_DESCRIBED: Final = 2
+_MOST_TESTED: Final = 20
+"""For a job that only has to wait, no more jobs in its way are tested for whether they can start."""
+
+
+def with_stalled_jobs_in_the_way(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    """Return `findings`, with a clause on each stalled job in the way, and the remedies for them first."""
+    if not (
+        findings and should_examine_other_jobs(case) and (prospect := prospect_of(case, findings)).is_tested
+    ):
+        return list(findings)
+    if prospect.blocker is None:
+        stalled = _fewest_stalled_jobs(case, findings, can_wait=prospect.outlook is Outlook.WAITING)
+    else:
+        stalled = list(filter(None, [why_job_never_ends(case, prospect.blocker)]))
+    main = findings[0].with_clauses_after_first(each.clause for each in stalled[:_MAX_JOBS_DESCRIBED])
+    return [structs.replace(main, remedies=(*_stalled_job_remedies(stalled), *main.remedies)), *findings[1:]]
+
+
+def why_job_never_ends(case: Case, job: Ref) -> StalledJob | None:
+    """Return why another job is stalled or cannot start; None if that is not known."""
+    if not job_exists(case, job) or (found := diagnose_stalled_job(case, job)):
+        return found if job_exists(case, job) else None
+    other = replace(case.for_other_job(job), level=0).with_foreign_pods_queued()
+    if not (findings := findings_of(other)) or not findings[0].is_blocking:
+        return None
+    prospect = prospect_of(other, findings)
+    is_stuck = prospect.outlook is Outlook.STUCK
+    return describe_unstartable_job(other, prospect.remains or findings[0]) if is_stuck else None
+
+
+def _fewest_stalled_jobs(case: Case, findings: Sequence[Finding], *, can_wait: bool) -> list[StalledJob]:
+    """Return stalled jobs without which the job starts: now if it `can_wait`, or else after the others."""
+    ends, own = ends_of_other_jobs(case, findings[0]), {pod.key for pod in case.job.pods}
+    is_tested = not can_wait or len(ends.doubtful_jobs) <= _MOST_TESTED
+    stalled: dict[Ref, StalledJob] = {}
+    for other in map(case.for_other_job, ends.doubtful_jobs):
+        if other.ref == case.ref or not own.isdisjoint(pod.key for pod in other.job.pods):
+            continue
+        if found := diagnose_stalled_job(case, other.ref):
+            stalled[other.ref] = found
+        elif (
+            is_tested
+            and (other.job.parts or other.job.pods)
+            and (cause := ends.cause_of_stuck_job(other.ref))
+        ):
+            stalled[other.ref] = describe_unstartable_job(other, cause)
+    base = (
+        replace(case, level=0, tests_next_pod=True)
+        if can_wait
+        else ends.last_copy_with(case.ref).case_of(case)
+    )
+
+    def is_enough(jobs: Sequence[Ref]) -> bool:
+        after = base.after_edits(edits_simulating_job_end(case, jobs))
+        left = () if after is None else findings_left_for_job_alone(after, findings)
+        return after is not None and not any(each.needs_change for each in left)
+
+    return [stalled[job] for job in minimal_subset(list(stalled)[:MAX_EXAMINED_JOBS], is_enough)]
+
+
+def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
+    yield from [each.inquiry for each in stalled if each.inquiry][:1]
+    deletions = [each.deletion for each in stalled if each.deletion]
+    if deletions and len(deletions) == len(stalled):
+        yield Remedy(
+            kind=Fix.DELETE if any(each.kind == "delete" for each in deletions) else Fix.DELETE_OBJECT,
+            phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions)),
+            edits=tuple(edit for each in deletions for edit in each.edits),
+            subjects=tuple(subject for each in deletions for subject in each.subjects),
+            commands=tuple(command for each in deletions for command in each.commands),
+            stops_no_work=all(each.stops_no_work for each in deletions),
+        )

@@ -1,0 +1,85 @@
+"""Commands that need the same fact give the same answer: who ends, who is a member, the order, the policy."""
+
+import gzip
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.log.events import ObjectGone
+from ganger.domain.scheduling.gpu.expected_ends import Forecast
+from ganger.domain.scheduling.gpu.holds import next_hold_decision
+from ganger.why.waiting.by_cause import JobsByCause
+from support.paths import DATA
+from support.questions.asking import answer, case_of
+
+CLUSTERS = DATA / "one_answer"
+TRAIN = "Pod/default/train"
+
+
+def path_of(name):
+    return str(CLUSTERS / f"{name}.json.gz")
+
+
+def objects_of(name):
+    return json.loads(gzip.decompress((CLUSTERS / f"{name}.json.gz").read_bytes()))["items"]
+
+
+def under_gpu_policy(case):
+    config = replace(
+        case.state.config, gpu=GpuPolicy(hold_after_us=0, hold_factor_millionths=0), retry="onChange"
+    )
+    return case.trial().apply_events(
+        [*case.state.observed.scheduler_change_events(["default-scheduler"]), config]
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "job"), [("service", TRAIN), ("stalled", TRAIN), ("anti", "PodGroup/default/train")]
+)
+def test_metrics_count_a_job_as_stuck_if_why_does(name, job):
+    with case_of(objects_of(name), job) as case:
+        (train,) = (each for each in JobsByCause(case.cluster).refresh_jobs() if each.ref == case.ref)
+    assert train.outlook == answer(objects_of(name), job).outlook == "stuck"
+
+
+@pytest.mark.parametrize(("name", "ends"), [("rayjob", True), ("raycluster", False)])
+def test_policy_reserves_a_node_exactly_if_why_says_that_waiting_helps(name, ends):
+    assert answer(objects_of(name), TRAIN).outlook == ("waiting" if ends else "stuck")
+    with case_of(objects_of(name), TRAIN) as case:
+        trial = under_gpu_policy(case)
+        trial.apply_events([trial.decide(trial.state.queue.entities[TRAIN]).attempt])
+        assert (next_hold_decision(trial.state, trial.now, trial.decide) is not None) == ends
+
+
+def test_policy_no_longer_expects_a_pod_to_end_once_its_ray_job_is_gone():
+    with case_of(objects_of("rayjob"), TRAIN) as case:
+        trial = under_gpu_policy(case)
+        assert Forecast(trial.state, trial.now, TRAIN).node_forecast("n1").endings
+        (job,) = trial.state.read_objects["RayJob.ray.io"].values()
+        trial.apply_events([ObjectGone(key=job.key, kind="RayJob.ray.io", uid=job.uid)])
+        assert not Forecast(trial.state, trial.now, TRAIN).node_forecast("n1").endings
+
+
+@pytest.mark.parametrize("change", [("--drain", "n2"), ("--delete", "pod/train-1")])
+def test_succeeded_member_counts_toward_the_minimum_in_any_change(ganger, change):
+    out = ganger("whatif", "--from", path_of("members"), *change).out
+    assert "train" in out
+    assert "below its minimum" not in out
+
+
+def test_queue_lists_the_jobs_of_kueue_in_the_order_that_why_gives(ganger):
+    waiters = json.loads(ganger("queue", "-f", path_of("queue-by-alphabet"), "-o", "json").out)["waiters"]
+    assert [(each["job"], each["place"]) for each in waiters] == [("Job/lab/zebra", 1), ("Job/lab/apple", 2)]
+    assert (
+        "Job zebra is ahead of it"
+        in answer(objects_of("queue-by-alphabet"), "Job/lab/apple").findings[0].text
+    )
+
+
+def test_whatif_preempts_by_the_policy_that_the_lease_names(ganger):
+    assert (
+        "8 preempted"
+        in ganger("whatif", "-f", str(CLUSTERS / "urgent.yaml"), "--from", path_of("cluster-eight")).out
+    )
