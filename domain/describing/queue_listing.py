@@ -27,7 +27,7 @@ class QueuedEntity(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     lane: str
     """The queue state: `active`, `backoff`, `unschedulable`, `gated`, `incomplete` or `binding`."""
     place: int
-    """The place among the entries with the same queue state, counted from 1."""
+    """The place among the entries with the same queue state and ClusterQueue, counted from 1."""
     priority: int
     pods: int
     """How many of its Pods are pending."""

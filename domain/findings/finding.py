@@ -233,7 +233,10 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def is_contention(self) -> bool:
         """Whether the job lacks nodes or quota that other jobs may use. Only a test tells if they do."""
-        return self.needs_change and self.code in CONTENTION_CODES and not (self.never or self.is_unmodelled)
+        is_shared = self.code in CONTENTION_CODES or (
+            self.code == Code.SCHEDULING_VOLUMES and any(each.kind == "Pod" for each in self.objects)
+        )
+        return self.needs_change and is_shared and not (self.never or self.is_unmodelled)
 
     @property
     def leaves_placement_open(self) -> bool:

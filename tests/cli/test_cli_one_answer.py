@@ -83,3 +83,25 @@ def test_whatif_preempts_by_the_policy_that_the_lease_names(ganger):
         "8 preempted"
         in ganger("whatif", "-f", str(CLUSTERS / "urgent.yaml"), "--from", path_of("cluster-eight")).out
     )
+
+
+def test_queue_shows_the_priority_of_a_workload_and_puts_a_deactivated_one_last(ganger):
+    waiters = json.loads(ganger("queue", "-f", path_of("priorities-in-kueue"), "-o", "json").out)["waiters"]
+    rows = [(each["job"].rpartition("/")[2], each["place"], each["priority"]) for each in waiters]
+    assert (rows[:2], rows[-1][0]) == ([("mhigh", 1, 100), ("zold", 2, 0)], "off")
+
+
+@pytest.mark.parametrize(
+    ("name", "namespace", "outlook", "words"),
+    [
+        ("claim-in-use", "rwop", "waiting", "ReadWriteOncePod"),
+        ("attach-limit", "att", "waiting", "can attach 1 volume"),
+        ("head-fits-no-node", "headnode", "stuck", "Job big cannot start"),
+        ("affinity-to-waiting-pod", "affpend", "unknown", "its pod affinity needs Deployment x"),
+        ("plain-job-in-kueue", "knode", "waiting", "if its Pods need each other, it cannot start"),
+    ],
+)
+def test_outlook_follows_volumes_affinity_and_a_strict_order(name, namespace, outlook, words):
+    told = answer(objects_of(name), f"Job/{namespace}/me")
+    assert told.outlook == outlook
+    assert words in told.findings[0].text

@@ -31,7 +31,9 @@ from ganger.why.outlook.competing_jobs import (
     job_of_queried_object,
     scarcest_resource,
 )
-from ganger.why.outlook.prospect import Prospect, is_certain, prospect_of
+from ganger.why.outlook.later_copies import jobs_required_by_affinity
+from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, is_certain, prospect_of
+from ganger.why.remedies.judging import case_after_other_jobs
 
 _EVEN_ALONE: Final = ", even if all other jobs end"
 _IF_TOGETHER: Final = "if its Pods need each other, "
@@ -54,7 +56,7 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
     if prospect.outlook is Outlook.WAITING:
         if not is_single:
             return [replace(main, summary=("it waits its turn; ", *main.summary)), *others]
-        return [_with_queue_position(case, _with_caveat_for_plain_job(case, main)), *others]
+        return [_with_queue_position(case, _with_caveat_for_plain_job(case, main, findings)), *others]
     main = _with_remaining_cause(case, main, prospect, findings)
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 
@@ -67,6 +69,10 @@ def _with_remaining_cause(
     if cause is not None and case.shared is None and all(each.code != cause.code for each in findings):
         first, *more = [each for each in cause.clauses[:2] if each not in main.clauses] or [cause.summary]
         main = main.with_clauses_after_first([("once other jobs have ended, ", *first), *more])
+    if case.shared is None and (liked := jobs_required_by_affinity(case)):
+        main = main.with_clauses_after_first(
+            [("its pod affinity needs ", *join_first_few((job,) for job in liked))]
+        )
     if prospect.outlook is not Outlook.STUCK:
         return replace(main, summary=(*main.summary, "; ganger cannot tell whether waiting helps"))
     if cause is None:
@@ -95,7 +101,7 @@ def _may_get_new_nodes(case: Case, finding: Finding) -> bool:
     return bool(autoscaler_replies_to_pods(case))
 
 
-def _with_caveat_for_plain_job(case: Case, main: Finding) -> Finding:
+def _with_caveat_for_plain_job(case: Case, main: Finding, findings: Sequence[Finding]) -> Finding:
     """Add what holds for a plain Job if its Pods need each other, which ganger cannot know."""
     job = case.job
     number = job.needed or len(job.bound) + len(job.pending)
@@ -105,7 +111,9 @@ def _with_caveat_for_plain_job(case: Case, main: Finding) -> Finding:
 
     if deadlock := next(NodeDeadlockCheck().run(case, if_needing_each_other=True), None):
         return main.with_clauses_after_first([(_IF_TOGETHER, *deadlock.summary)])
-    if exceeds_empty_nodes(job._replace(pods_need_each_other=True), case.state, job.pending, None):
+    if exceeds_empty_nodes(job._replace(pods_need_each_other=True), case.state, job.pending, None) or any(
+        each.needs_change for each in findings_left_for_job_alone(case_after_other_jobs(case, findings), ())
+    ):
         return main.with_clauses_after_first(
             [(_IF_TOGETHER, f"it cannot start: all {number} never fit at once")]
         )

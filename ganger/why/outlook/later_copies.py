@@ -121,7 +121,7 @@ def _own_running_job(case: Case) -> Iterator[Ref]:
 
 
 def jobs_required_by_affinity(case: Case) -> list[Ref]:
-    """Return the other running jobs whose Pods the required pod affinity of this job selects."""
+    """Return the other jobs that will end or still wait, and whose Pods this job's pod affinity requires."""
     peers = {pod.spec.peer.terms for pod in case.job.pending}
     if not (terms := [term for each in peers if each for term in each.affinity]):
         return []
@@ -129,10 +129,11 @@ def jobs_required_by_affinity(case: Case) -> list[Ref]:
     namespaces = state.nodes.pods_on_nodes.namespaces
     near = (
         pod
-        for pod in state.bound_pods()
+        for pod in filter(is_active, state.pods.values())
         if pod.key not in own and any(term_selects_peer(each, pod.spec.peer, namespaces) for each in terms)
     )
-    return [job for job in {running_job_of(case, pod): None for pod in near} if job_will_end(case, job)]
+    jobs = dict.fromkeys(running_job_of(case, pod) for pod in near)
+    return [job for job in jobs if job_will_end(case, job) or case.for_other_job(job).job.pending]
 
 
 def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> LaterCopy:

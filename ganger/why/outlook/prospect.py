@@ -124,14 +124,15 @@ def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> P
         lambda _: ends.best_prospect(case.ref, lambda copy: _prospect_on(copy.case_of(case), findings)),
         (_test_on_copies, main.code, likeness),
     )
-    if found.outlook is Outlook.STUCK and len(jobs_required_by_affinity(case)) > 1:
-        return found._replace(outlook=Outlook.UNKNOWN)  # the end of only some of them may be enough
+    liked = jobs_required_by_affinity(case) if found.outlook is Outlook.STUCK else []
+    if liked[1:] or any(case.for_other_job(job).job.pending for job in liked):
+        return found._replace(outlook=Outlook.UNKNOWN)  # one of them may end, or start, and the others not
     if found.outlook is Outlook.STUCK or queued is None or queued.has_reservation:
         return found
     from ganger.why.outlook.strict_order import blocking_workload
 
     def prospect_in_queue(copy: LaterCopy) -> Prospect:
-        key = blocking_workload(queued, copy)
+        key = blocking_workload(queued, copy, lambda other: _prospect_on(other, ()).outlook is Outlook.STUCK)
         return found if key is None else Prospect(Outlook.STUCK, None, True, queued.job_of(key))
 
     return ends.best_prospect(case.ref, prospect_in_queue)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from itertools import count
+from operator import itemgetter
 from typing import Any, NamedTuple
 
 from msgspec import UNSET
@@ -97,27 +98,31 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
 def with_jobs_and_order_of_kueue(
     cluster: Cluster, state: State, now: int, listing: QueueListing
 ) -> QueueListing:
-    """Name the job of each Workload in `listing`, and list the gated Workloads as Kueue tries them."""
+    """Name the job of each Workload, and number the gated ones in the order of their ClusterQueue."""
     from ganger.domain.quota import order
+    from ganger.domain.quota.stop_reasons import cluster_queue_of, workload_stop_reasons
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
     queues = KueueSnapshot(Case(cluster, state, now, Ref("", "", "")))
+    objects, lines = queues.objects, dict[str, list[tuple[object, QueuedEntity]]]()
     workloads = {
-        group.subject: each
-        for key, each in queues.objects.workloads.items()
-        if (group := queues.group_of(key))
+        group.subject: each for key, each in objects.workloads.items() if (group := queues.group_of(key))
     }
-    rows = [
-        replace(row, job=queues.job_of(workloads[row.entity].key).subject) if row.entity in workloads else row
-        for row in listing.waiters
-    ]
-    indexes = [index for index, row in enumerate(rows) if row.lane == Lane.GATED and row.entity in workloads]
-    gated = sorted(
-        map(rows.__getitem__, indexes), key=lambda row: order.queue_sort_key(workloads[row.entity])
-    )
-    for index, row in zip(indexes, gated, strict=True):
-        rows[index] = replace(row, place=rows[index].place)
-    return replace(listing, waiters=tuple(rows))
+    rows = []
+    for row in listing.waiters:
+        if (each := workloads.get(row.entity)) is None:
+            rows.append(row)
+        elif row.lane != Lane.GATED:
+            rows.append(replace(row, job=queues.job_of(each.key).subject))
+        else:
+            queue, is_stopped = cluster_queue_of(objects, each), any(workload_stop_reasons(objects, each))
+            named = replace(row, job=queues.job_of(each.key).subject, priority=each.priority)
+            lines.setdefault(queue.name if queue else "", []).append(
+                ((is_stopped, order.queue_sort_key(each)), named)
+            )
+    for _, line in sorted(lines.items()):
+        rows += (replace(row, place=n) for n, (_, row) in enumerate(sorted(line, key=itemgetter(0)), 1))
+    return replace(listing, waiters=tuple(sorted(rows, key=lambda row: _LANES.index(row.lane))))
 
 
 def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEntity:

@@ -177,7 +177,8 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
         used = sum(volume.driver == driver for volume in there)
         limit = f"{node} can attach {count_noun(limits[driver] or 0, 'volume')} of {driver} and has {used}"
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
-        yield ClaimObstacle(f"{limit}, {needs}", subjects)
+        users = sorted(waiting.state.claims.cluster.pods_on.get(node, {}))[:1] if full else ()
+        yield ClaimObstacle(f"{limit}, {needs}", (*subjects, *(f"Pod/{key}" for key in users)))
         if names := [name for volume, name in left.items() if volume.driver == driver]:
             unused = tuple(f"VolumeAttachment/{name}" for name in names)
             which = Private(Ref.parse(unused[0]), f": {first_few(names)}", "")
