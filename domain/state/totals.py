@@ -1,13 +1,14 @@
 """The totals of a cluster at one moment: what its nodes have, what is in use, and what waits."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Final
 
 import msgspec
 
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
-from ganger.domain.state.objects import SchedulingSpec
+from ganger.domain.state.objects import Pod, PodStage, SchedulingSpec
 from ganger.domain.state.state import State
 
 MAX_NOT_OFFERED: Final = 16
@@ -44,7 +45,10 @@ class Totals(msgspec.Struct, frozen=True, array_like=True):
 def totals_of(state: State) -> Totals:
     """The totals of `state`, with all extended resources that a node has or a DeviceClass serves."""
     nodes = state.nodes.allocatable_and_used_totals()
-    waiting, pods = _sum_pending_requests(state)
+    # Beside `ganger schedule`, the Pods of other schedulers are in no queue.
+    foreign = [pod for pod in state.pods.values() if _waits_elsewhere(state, pod)] if state.schedules else []
+    waiting, pods = _sum_pending_requests(state, foreign)
+    gangs = {name for name, entity in state.queue.entities.items() if not entity.is_pod}
     offered = {*nodes, *filter(state.devices.class_for_extended_resource, waiting)}
     names = sorted(filter(is_extended_resource, offered))
     others = sorted(filter(is_extended_resource, waiting.keys() - offered), key=gpus_first_key)
@@ -54,7 +58,7 @@ def totals_of(state: State) -> Totals:
             for name in (CPU, MEMORY, *names)
         },
         gangs_running=len(set(_running_gang_names(state))),
-        gangs_waiting=sum(not entity.is_pod for entity in state.queue.entities.values()),
+        gangs_waiting=len(gangs.union(state.entity_name(pod) for pod in foreign if pod.group)),
         pods_running=sum(state.bound_priorities.values()),
         pods_waiting=pods,
         not_offered={name: waiting[name] for name in others[:MAX_NOT_OFFERED]},
@@ -66,12 +70,16 @@ def is_extended_resource(resource: str) -> bool:
     return resource not in (CPU, MEMORY, *_NOT_EXTENDED) and not resource.startswith(_NOT_EXTENDED_PREFIXES)
 
 
-def _sum_pending_requests(state: State) -> tuple[dict[str, int], int]:
+def _waits_elsewhere(state: State, pod: Pod) -> bool:
+    return pod.node is None and not pod.terminal and state.stage_of(pod) is PodStage.FOREIGN
+
+
+def _sum_pending_requests(state: State, foreign: Iterable[Pod]) -> tuple[dict[str, int], int]:
     """Return the summed requests of all pending Pods, by resource, and the number of these Pods."""
     requested: dict[str, int] = {}
     pods = 0
     waiting = (pod.spec for entity in state.queue.entities.values() for pod in state.pending_pods_of(entity))
-    for spec, count in _count_consecutive_specs(waiting):
+    for spec, count in _count_consecutive_specs(chain(waiting, (pod.spec for pod in foreign))):
         pods += count
         for resource, amount in spec.shape.requests:
             requested[resource] = requested.get(resource, 0) + count * int(amount)

@@ -27,7 +27,7 @@ MIN_EVENTS_PER_SAMPLE: Final = 250
 """The fewest events between two samples, so that a simulation of quiet years does not mostly count totals.
 To fold so few events again takes some milliseconds."""
 
-TOTALS_FORMAT: Final = 2
+TOTALS_FORMAT: Final = 3
 """The version of the encoded totals."""
 
 _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer

@@ -10,6 +10,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
+from ganger.domain.state.totals import totals_of
 from ganger.why.waiting.by_cause import JobsByCause
 from support.paths import DATA
 from support.questions.asking import answer, case_of
@@ -105,3 +106,11 @@ def test_outlook_follows_volumes_affinity_and_a_strict_order(name, namespace, ou
     told = answer(objects_of(name), f"Job/{namespace}/me")
     assert told.outlook == outlook
     assert words in told.findings[0].text
+
+
+def test_totals_count_the_waiting_pods_of_other_schedulers():
+    with case_of(objects_of("service"), TRAIN) as case:
+        beside = case.trial().apply_events(case.state.observed.scheduler_change_events(("ganger",))).state
+        assert TRAIN not in beside.queue.entities
+        assert totals_of(beside) == totals_of(case.state)
+        assert totals_of(beside).pods_waiting == 1
