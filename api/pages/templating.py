@@ -67,6 +67,7 @@ _environment = Environment(
 _environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines}
 _environment.filters |= {
     "headline": answer.headline_of,
+    "brief": answer.without_side_remarks,
     "caveat": answer.rival_jobs_caveat,
     "tone": css_tone_of,
     "other_findings": answer.secondary_findings,

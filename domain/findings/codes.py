@@ -12,6 +12,7 @@ class Code:
     CONTROLLER_DELETED: Final = "controller.deleted"
     CONTROLLER_FAILED: Final = "controller.failed"
     CONTROLLER_MANAGED_ELSEWHERE: Final = "controller.managedElsewhere"
+    CONTROLLER_MISSED_RUNS: Final = "controller.missedRuns"
     CONTROLLER_NEVER_DUE: Final = "controller.neverDue"
     CONTROLLER_NO_JOB_YET: Final = "controller.noJobYet"
     CONTROLLER_NO_PODS: Final = "controller.noPods"

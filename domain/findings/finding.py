@@ -107,8 +107,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     starts.
 
     `stops_no_work` means that it removes only idle Pods: deadlocked, left over, or differing from the job's
-    template. `is_exact_repair` means that it changes only the deciding value. `doubles_domain` means that it
-    adds as many nodes to a rack or zone as the largest one has. `is_detail` hides it from the default answer.
+    template. `is_exact_repair` means that it changes only the deciding value. `misplaces` means that it
+    puts the job on hardware that was not meant for it. `is_detail` hides it from the default answer.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -129,9 +129,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     parts: "tuple[Remedy, ...]" = ()
     pods: tuple[str, ...] = ()
     stops_no_work: bool = False
-    stops_overtaking: bool = False
     is_exact_repair: bool = False
-    doubles_domain: bool = False
+    misplaces: bool = False
     then_waits: bool = False
     rivals: tuple[str, ...] = ()
     caveat: Phrase = ()

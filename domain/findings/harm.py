@@ -1,55 +1,61 @@
 """The order of remedies, and which of them the default answer shows. No other module decides that.
 
-First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a misspelt value,
-stop later jobs from overtaking, wait, change the one value that decides, or make a job smaller that is too
-large. The other remedies follow by their harm: those that leave the job as it is, those that change it, those
-that lift a policy, and those that stop Pods. In each of these classes, tested remedies come first.
+First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a mistake, wait, or
+change the one value that decides. The other remedies follow by their harm: bring back what exists, give up a
+part of the job's wishes, add quota or nodes, change the job. Untested advice comes after them, unless it
+cures the main cause. Last are the remedies that lift a policy, and those that stop Pods.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from math import fsum
 from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import PutObject, RecreateObjects
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.remedy_kinds import Fix, Harm
+from ganger.domain.kube.quantities import parse_quantity
 
-_DELETING_KINDS: Final = frozenset(("delete", "deleteMembers"))
-SHRINKING_KINDS: Final = frozenset(("lowerMinimum", "lowerRequest"))
-"""The kinds of remedy that make a job smaller."""
+_DELETING_KINDS: Final = frozenset((Fix.DELETE, Fix.DELETE_MEMBERS))
+_SHRINKING_KINDS: Final = frozenset((Fix.LOWER_MINIMUM, Fix.LOWER_REQUEST))
 
 
 def harm_of(remedy: Remedy) -> Harm:
     """Return how disruptive a remedy is, not counting the Pods that it stops."""
-    harm = remedy.kind.harm
-    if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
+    harm = max(remedy.kind.harm, Harm.WRONG_HARDWARE) if remedy.misplaces else remedy.kind.harm
+    if harm not in (Harm.AS_MEANT, Harm.GIVES_UP) and any(
+        isinstance(e, RecreateObjects) for e in remedy.edits
+    ):
         return max(harm, Harm.RECREATES)
-    is_new_kind = remedy.kind == "addNodes" and any(isinstance(each, PutObject) for each in remedy.edits[:1])
-    return Harm.OTHER_NODES if is_new_kind or remedy.doubles_domain else harm
+    is_new_kind = remedy.kind == Fix.ADD_NODES and any(isinstance(e, PutObject) for e in remedy.edits[:1])
+    return max(harm, Harm.OTHER_NODES) if is_new_kind else harm
 
 
-def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = frozenset()) -> list[Remedy]:
+def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) -> list[Remedy]:
     """Return the remedies of all findings, best first, and mark those hidden by default (`is_detail`).
 
-    The sort is stable. `fitting` names the `SHRINKING_KINDS` that are real fixes, because the job exceeds the
-    largest node, the cluster or its whole quota. Other shrinking only fits the job into what is free right
-    now.
+    The sort is stable. Unless the job `needs_repair`, a smaller job only fits what happens to be free now.
     """
-    remedies = []
-    can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for finding in findings for each in finding.remedies)
+    every = [each for finding in findings for each in finding.remedies]
+    can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in every)
+    has_idle_nodes = can_wait and any(each.proved and harm_of(each) is Harm.GIVES_UP for each in every)
+    is_mistake = any(each.kind.harm is Harm.AS_MEANT and (each.proved or each.then_waits) for each in every)
+    ranked = []
     for finding in findings:
-        needless = SHRINKING_KINDS - fitting if finding.is_about_capacity else frozenset()
         for each in finding.remedies:
-            is_detail = (
-                each.leaves_job_blocked
-                or _stops_work_but_rivals_gain(each)
-                or _is_any_remedy_kind(each, needless)
-            )
-            is_detail |= can_wait and _stops_running_work(each) and _is_any_remedy_kind(each, _DELETING_KINDS)
-            remedies.append(replace(each, is_detail=is_detail))
-    remedies.sort(key=lambda each: _remedy_sort_key(each, fitting))
+            harm = _harm_as_repair(finding, each) if needs_repair else harm_of(each)
+            shrinks = _SHRINKING_KINDS if not needs_repair else {Fix.LOWER_MINIMUM}
+            is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
+            is_detail |= each.misplaces or _stops_work_but_rivals_gain(each)
+            is_detail |= finding.is_about_capacity and harm is not Harm.GIVES_UP and _is_any_of(each, shrinks)
+            is_detail |= is_mistake and harm is Harm.OTHER_NODES
+            is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS
+            is_detail |= has_idle_nodes and _is_any_of(each, {Fix.ADD_NODES})
+            remedy = replace(each, is_detail=is_detail)
+            ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
+    remedies = [each for _, each in sorted(ranked, key=lambda each: each[0])]
     if not all(each.is_detail for each in remedies):
         return remedies
     # With nothing better, the answer shows what is not enough, or else a smaller job.
@@ -60,8 +66,24 @@ def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = froze
     ]
 
 
-def _is_any_remedy_kind(remedy: Remedy, kinds: frozenset[str]) -> bool:
-    return not kinds.isdisjoint(remedy.kind.split("+"))
+def _harm_as_repair(finding: Finding, remedy: Remedy) -> Harm:
+    """Return the harm for a job that cannot start: it may have forgotten a toleration, or give up a half.
+
+    With less cpu a job only gets slower, so that has no limit.
+    """
+    needs_tainted_nodes = finding.code == Code.SCHEDULING_TAINTS or finding.never
+    if remedy.kind == Fix.TOLERATE and needs_tainted_nodes and harm_of(remedy) is Harm.RECREATES:
+        return Harm.AS_MEANT
+    may_shrink = remedy.kind == Fix.LOWER_MINIMUM or (remedy.kind == Fix.LOWER_REQUEST and finding.never)
+    if may_shrink and remedy.before and remedy.after:
+        before, after = (parse_quantity(each.split()[0]) for each in (remedy.before, remedy.after))
+        if 2 * after >= before or remedy.before.endswith(" cpu"):
+            return Harm.GIVES_UP
+    return harm_of(remedy)
+
+
+def _is_any_of(remedy: Remedy, kinds: Collection[str]) -> bool:
+    return any(each in kinds for each in remedy.kind.split("+"))
 
 
 def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
@@ -71,33 +93,32 @@ def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
 
 def _stops_running_work(remedy: Remedy) -> bool:
     return (
-        bool(remedy.evicts or remedy.loses or _is_any_remedy_kind(remedy, _DELETING_KINDS))
+        bool(remedy.evicts or remedy.loses or _is_any_of(remedy, _DELETING_KINDS))
         and not remedy.stops_no_work
     )
 
 
-def _remedy_sort_key(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
-    harm, stops = harm_of(remedy), _stops_running_work(remedy)
+def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[int, ...]:
+    stops, is_tested = _stops_running_work(remedy), remedy.proved or remedy.then_waits
     leads = (
         remedy.stops_no_work,
         harm is Harm.AS_MEANT and not stops,
-        remedy.stops_overtaking,
         remedy.kind == Fix.WAIT_FOR_JOBS,
         remedy.is_exact_repair,
-        _is_any_remedy_kind(remedy, fitting) and not stops,
         True,
     )
     return (
         remedy.is_detail,
-        remedy.leaves_job_blocked,
+        remedy.leaves_job_blocked and harm is not Harm.AS_MEANT,
         leads.index(True),
         stops,
-        stops and _is_any_remedy_kind(remedy, _DELETING_KINDS),
-        harm is Harm.LIFTS_POLICY,
-        harm >= Harm.OTHER_PLACE or remedy.kind == Fix.USE_POLICY_GPU,
-        not (remedy.proved or remedy.then_waits),
+        stops and _is_any_of(remedy, _DELETING_KINDS),
+        harm >= Harm.WRONG_HARDWARE,
+        not (is_tested or (is_of_cause and harm <= Harm.MORE_NODES and harm is not Harm.GIVES_UP)),
         round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),
         harm,
+        not is_tested,
+        remedy.kind.harm,
     )

@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import BEHIND_CODES
 from ganger.domain.findings.finding import Effect, Finding
 
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
@@ -13,11 +14,18 @@ _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
     """Sort findings so that the main reason is first: by severity, then causes before their effects.
 
+    A job ahead is not the main reason beside a cause that waiting does not lift.
     The sort is stable. Codes of absent findings are dropped from `results_from` and `repeats`.
     """
     every = list(findings)
     related = (_prune_cause_and_repeat_codes(finding, every) for finding in every)
-    return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
+    lasts = any(
+        each.status is Effect.BLOCKS and not (each.is_contention or each.is_unmodelled) for each in every
+    )
+    return sorted(
+        related,
+        key=lambda each: (_RANKS[each.status], bool(each.results_from), lasts and each.code in BEHIND_CODES),
+    )
 
 
 def _is_cause_of(other: Finding, finding: Finding) -> bool:

@@ -9,16 +9,21 @@ class Harm(enum.IntEnum):
     """How disruptive a remedy is, from least to most."""
 
     AS_MEANT = enum.auto()
-    """A misspelt value is corrected, so the job becomes what its user meant."""
+    """A mistake is corrected, so the job becomes what its user meant."""
     NOTHING = enum.auto()
+    GIVES_UP = enum.auto()
+    """The job does without a topology level, or without its choice of nodes."""
+    MORE_QUOTA = enum.auto()
     MORE_NODES = enum.auto()
     OTHER_PLACE = enum.auto()
     """The job gets another queue or priority."""
     FEWER_PODS = enum.auto()
     RECREATES = enum.auto()
     OTHER_NODES = enum.auto()
-    """The cluster gets a kind of node, or a size of rack, that it does not have."""
+    """The cluster gets a kind of node that it does not have."""
     OTHER_REQUESTS = enum.auto()
+    WRONG_HARDWARE = enum.auto()
+    """A job without GPUs gets GPU nodes, or a node gets a label that misdescribes it."""
     LIFTS_POLICY = enum.auto()
     """A rule that protects a namespace or the cluster goes, for all later jobs too."""
 
@@ -64,6 +69,7 @@ class Fix:
     CHECK_JOB: Final = RemedyKind("checkJob", Harm.NOTHING)
     CHECK_POD: Final = RemedyKind("checkPod", Harm.NOTHING)
     CONFIGURE: Final = RemedyKind("configure", Harm.NOTHING)
+    CORRECT_QUEUE: Final = RemedyKind("useQueue", Harm.AS_MEANT)
     CORRECT_VALUE: Final = RemedyKind("correctValue", Harm.AS_MEANT)
     COVER_RESOURCE: Final = RemedyKind("coverResource", Harm.NOTHING)
     CREATE: Final = RemedyKind("create", Harm.NOTHING)
@@ -73,6 +79,7 @@ class Fix:
     DELETE_OBJECT: Final = RemedyKind("deleteObject", Harm.NOTHING)
     DELETE_POLICY: Final = RemedyKind("deletePolicy", Harm.LIFTS_POLICY)
     DROP_CONSTRAINT: Final = RemedyKind("dropConstraint", Harm.RECREATES)
+    DROP_PLACEMENT: Final = RemedyKind("dropConstraint", Harm.GIVES_UP)
     DROP_REQUEST: Final = RemedyKind("dropRequest", Harm.OTHER_REQUESTS)
     FIX_BINDING: Final = RemedyKind("fixBinding", Harm.NOTHING)
     FIX_IMAGE: Final = RemedyKind("fixImage", Harm.NOTHING)
@@ -89,12 +96,13 @@ class Fix:
     LOWER_REQUEST: Final = RemedyKind("lowerRequest", Harm.OTHER_REQUESTS)
     MAKE_PREEMPTIBLE: Final = RemedyKind("makePreemptible", Harm.OTHER_PLACE)
     MATCH_SIZES: Final = RemedyKind("matchSizes", Harm.NOTHING)
+    MOVE_SERVICE: Final = RemedyKind("moveService", Harm.NOTHING)
     NEXT_STEP: Final = RemedyKind("nextStep", Harm.NOTHING)
     PREEMPT_OTHERS: Final = RemedyKind("preemptOthers", Harm.LIFTS_POLICY)
     PROTECT_NODES: Final = RemedyKind("protectNodes", Harm.NOTHING)
     RAISE_MAX_PODS: Final = RemedyKind("raiseMaxPods", Harm.NOTHING)
     RAISE_PRIORITY: Final = RemedyKind("raisePriority", Harm.RECREATES)
-    RAISE_QUOTA: Final = RemedyKind("raiseQuota", Harm.NOTHING)
+    RAISE_QUOTA: Final = RemedyKind("raiseQuota", Harm.MORE_QUOTA)
     READ_LOGS: Final = RemedyKind("readLogs", Harm.NOTHING)
     READ_WARNING: Final = RemedyKind("readWarning", Harm.NOTHING)
     REMOVE_GATES: Final = RemedyKind("removeGates", Harm.NOTHING)
@@ -115,12 +123,15 @@ class Fix:
     SELECT_NAMESPACE: Final = RemedyKind("selectNamespace", Harm.LIFTS_POLICY)
     START_BINDER: Final = RemedyKind("startBinder", Harm.NOTHING)
     START_SCHEDULER: Final = RemedyKind("startScheduler", Harm.NOTHING)
+    STOP_OVERTAKING: Final = RemedyKind("changeQueuePolicy", Harm.OTHER_PLACE)
     TOLERATE: Final = RemedyKind("tolerate", Harm.RECREATES)
+    TOLERATE_FOR_ALL: Final = RemedyKind("tolerate", Harm.LIFTS_POLICY)
     UNCORDON: Final = RemedyKind("uncordon", Harm.NOTHING)
     UNTAINT: Final = RemedyKind("untaint", Harm.NOTHING)
     UNTAINT_DEVICES: Final = RemedyKind("untaintDevices", Harm.NOTHING)
     USE_GANGS: Final = RemedyKind("useGangs", Harm.RECREATES)
-    USE_POLICY_GPU: Final = RemedyKind("usePolicyGpu", Harm.NOTHING)
+    USE_OTHER_NODES: Final = RemedyKind("changeTemplate", Harm.GIVES_UP)
+    USE_POLICY_GPU: Final = RemedyKind("usePolicyGpu", Harm.OTHER_PLACE)
     USE_PRIORITY_CLASS: Final = RemedyKind("usePriorityClass", Harm.OTHER_PLACE)
     USE_QUEUE: Final = RemedyKind("useQueue", Harm.OTHER_PLACE)
     WAIT: Final = RemedyKind("wait", Harm.NOTHING)

@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from difflib import SequenceMatcher
+from itertools import chain
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.node_facts import NodeFacts
@@ -28,7 +29,11 @@ class LabelDifference(NamedTuple):
             return None
         if values := {node.labels[wanted.key] for node in self.nearest if wanted.key in node.labels}:
             spelt = (value for each in wanted.values for value in sorted(values) if _is_typo(each, value))
-            return next((equals_requirement(wanted.key, value) for value in spelt), None)
+            akin = [
+                value for value in values if any(_is_part_or_whole(each, value) for each in wanted.values)
+            ]
+            meant = chain(spelt, akin if len(akin) == 1 else ())
+            return next((equals_requirement(wanted.key, value) for value in meant), None)
         keys = {key for node in self.nearest for key, value in node.labels.items() if value in wanted.values}
         spelt = (key for key in sorted(keys) if _is_typo(wanted.key, key))
         return next((Requirement(key, "In", wanted.values) for key in spelt), None)
@@ -56,6 +61,12 @@ def find_unmet_node_labels(shape: PodShape, nodes: Iterable[NodeFacts]) -> Label
     every = (LabelDifference(lacked, met, nearest) for (lacked, met), nearest in nodes_by_result.items())
     best = min(every, key=lambda each: (len(each.lacked), -len(each.nearest)), default=None)
     return best if best is not None and best.lacked else None
+
+
+def _is_part_or_whole(written: str, real: str) -> bool:
+    """Return True if one has some whole parts of the other, as `NVIDIA-H100` has of `NVIDIA-H100-80GB`."""
+    ours, theirs = f"-{written.lower()}-", f"-{real.lower()}-"
+    return not written or ours in theirs or theirs in ours
 
 
 def _is_typo(written: str, real: str) -> bool:

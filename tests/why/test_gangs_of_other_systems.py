@@ -125,7 +125,8 @@ MOMENTS = [
         "podgroup/pg-sweep-3e4588db-3848-4b13-a06f-f0307bb9cfe1",
         PARTLY,
         "1 node(s) didn't have enough resources: GPUs",
-        "2 of its 3 Pods fit, sweep-8xmrz does not: it requests 1 nvidia.com/gpu, the best node has 0 free",
+        "2 of its 3 Pods fit, sweep-8xmrz does not: it requests 1 nvidia.com/gpu, the best node has 0 free; "
+        "if its Pods need each other, all 3 must fit at once",
         agrees=True,
     ),
     Moment(
@@ -164,7 +165,7 @@ MOMENTS = [
         HELD,
         "exceeding the maximum number of re-queuing retries",
         "there is no room for it: 2 of the 3 Pods it needs fit, member 3 does not: it requests 2 "
-        "nvidia.com/gpu, the best node has 0 free",
+        "nvidia.com/gpu, and no node has that much left for it",
         agrees=None,
     ),
     Moment(
@@ -209,8 +210,8 @@ MOMENTS = [
         "podgroup/serve-0-69b46c47bf",
         REFUSED,
         "overused nvidia.com/gpu",
-        "2 of the 3 Pods it needs fit, serve-0-2 does not: it requests 1 nvidia.com/gpu, the best"
-        " node has 0 free",
+        "2 of the 3 Pods it needs fit, serve-0-2 does not: it requests 1 nvidia.com/gpu, "
+        "and no node has that much left for it",
         agrees=True,
     ),
     Moment(

@@ -80,7 +80,9 @@ def test_min_count_is_the_minimum_of_the_job():
 
 @pytest.mark.parametrize("subject", [TRAIN, "Pod/default/train-0"])
 def test_lower_minimum_remedy_patches_min_count_in_the_job(subject):
-    (command,) = helps(with_pods(job(GANG)), subject)["lower minCount of Job train from 6 to 4"]
+    (command,) = helps(with_pods(job(GANG)), subject)[
+        "lower minCount of Job train from 6 to 4, if it can run with 4"
+    ]
     assert command.startswith("kubectl patch job.batch train ")
     assert '{"spec":{"scheduling":{"schedulingPolicy":{"gang":{"minCount":4}}}}}' in command
 
@@ -95,7 +97,9 @@ def test_the_minimum_of_a_delegated_group_is_lowered_in_its_workload():
     del train["spec"]["scheduling"], group["metadata"]["ownerReferences"][1]
     del workload["metadata"]["ownerReferences"]
     name = workload["metadata"]["name"]
-    change = f"lower minCount of the template train-pgt-0 in Workload {name} from 6 to 4"
+    change = (
+        f"lower minCount of the template train-pgt-0 in Workload {name} from 6 to 4, if it can run with 4"
+    )
     assert helps([train, workload, group, *pods])[change] == []
 
 

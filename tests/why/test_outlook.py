@@ -7,7 +7,7 @@ from msgspec import json
 
 from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Audience
-from ganger.why.answer.headline import describe_remedy_test_result, headline_of, rival_jobs_caveat
+from ganger.why.answer.headline import describe_remedy, headline_of, rival_jobs_caveat
 from ganger.why.counterfactuals import more_nodes, search_budget
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
@@ -40,11 +40,7 @@ def ask_why(*objects):
 
 
 def default_advice(answered):
-    return [
-        f"{each.change} ({describe_remedy_test_result(each)})"
-        for each in answered.would_help
-        if each.level == 1
-    ]
+    return [describe_remedy(each) for each in answered.would_help if each.level == 1]
 
 
 def server(cpu):
@@ -57,17 +53,16 @@ def test_finding_of_queued_job_names_jobs_ahead_and_resource_users():
     running = *job("small", 16, nodeName="n"), *job("large", 48, nodeName="n")
     ahead = *job("older", 8, 1), *job("urgent", 8, 3, priority=5, preemptionPolicy="Never")
     no_rivals = *job("elsewhere", 8, 1, nodeSelector={"pool": "other"}), *job("huge", 65, 1)
-    found = headline(*running, *ahead, *no_rivals, *job("train", 8, 2), *job("younger", 8, 4))
+    told = answer([NODE, *running, *ahead, *no_rivals, *job("train", 8, 2), *job("younger", 8, 4)], TRAIN)
+    found = told.findings[0]
     assert found.summary == "it waits its turn, behind 2 jobs; its Pod does not fit"
-    assert found.clauses[1] == "2 jobs are ahead of it: Job urgent, Job older"
-    assert re.fullmatch(r"cpu is used by Job large \(48.*\), Job small \(16.*\)", found.clauses[2])
+    assert default_advice(told)[0] == "wait: Job urgent, Job older are ahead of it, and need the same nodes"
+    assert re.fullmatch(r"cpu is used by Job large \(48.*\), Job small \(16.*\)", found.clauses[1])
 
 
 def test_job_is_queued_ahead_of_older_job_with_lower_priority():
     running, train = job("large", 64, nodeName="n", priority=9), job("train", 8, 2, priority=5)
-    assert headline(*running, *job("low", 8, 1), *train).summary.startswith(
-        "it waits its turn, first of 2 jobs"
-    )
+    assert headline(*running, *job("low", 8, 1), *train).summary.startswith("it waits its turn; ")
 
 
 def test_job_behind_never_ending_pods_cannot_start_and_gets_node_advice():
@@ -96,7 +91,7 @@ def test_oversized_request_is_lowered_to_node_size_not_to_free_capacity():
     assert headline_of(answered).line.endswith(
         "cannot start: its Pod does not fit, even if all other jobs end"
     )
-    then = "(then it waits for running jobs)"
+    then = "(tested; then it waits)"
     assert default_advice(answered) == [
         f"lower the request for cpu from 80 to 64 in the template of Job train, and submit it again {then}",
         "add a node with 80 cpu (tested)",
@@ -189,7 +184,9 @@ def test_cause_names_the_barring_pod_on_a_node_that_the_job_could_use():
     assert b"on a must not run" not in text
 
 
-@pytest.mark.parametrize(("rivals", "has_time"), [((), True), (job("older", 8, 1), False)])
+@pytest.mark.parametrize(
+    ("rivals", "has_time"), [((), True), (job("small", 8, 1), True), (job("older", 64, 1), False)]
+)
 def test_active_deadline_bounds_the_wait_only_if_no_job_is_ahead(rivals, has_time):
     owner, pod = job("large", 64, nodeName="n", activeDeadlineSeconds=10**9)
     wait = ask_why(owner, pod, *rivals, *job("train", 8, 2)).would_help[0]
@@ -262,7 +259,7 @@ def test_tenant_sees_no_names_of_queued_jobs_in_other_namespaces():
         seen = why_job(
             case.cluster, case.ref, budget=SearchBudget(100), sees=Audience.for_tenant("team").sees
         )
-    assert "1 job is ahead of it: a Job in another namespace" in seen.findings[0].text
+    assert "a Job in another namespace is ahead of it" in seen.would_help[0].change
     assert seen.would_help[0].rivals
     assert b"secret" not in json.encode((seen.findings, seen.would_help))
 
@@ -271,13 +268,11 @@ def test_remedies_are_marked_tested_alone_if_rivals_can_take_the_room():
     rivals = [each for name in "abc" for each in job(name, 1, 3)]
     answered = ask_why(*job("large", 64, nodeName="n"), *job("train", 64, 2), *rivals)
     assert default_advice(answered)[:2] == [
-        "wait for the end of Job large (tested alone)",
+        "wait for the end of Job large; but another job can take the room first, such as Job a",
         "add a node like n (tested alone)",
     ]
-    assert (
-        rival_jobs_caveat(answered.would_help)
-        == "tested alone: another job can take the room first, such as Job a"
-    )
+    assert rival_jobs_caveat(answered.would_help) == "tested alone: as if no other job waited"
+    assert rival_jobs_caveat(answered.would_help[1:]).endswith("can take the room first, such as Job a")
     assert [each.level for each in answered.would_help if each.kind == "delete"] == [2]
 
 

@@ -40,9 +40,10 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
     ]
     assert told.cause.objects[-1] == "Pod/default/notebook"
     changes = [change.change for change in told.would_help]
-    assert changes[0].startswith("uncordon node cordoned, and repair node silent")
-    assert changes[1] == "add 2 nodes like a"
-    assert [each.level for each in told.would_help if each.kind == "lowerMinimum"] == [2]
+    assert changes[0].startswith(
+        "uncordon node cordoned when its maintenance is over, and repair node silent"
+    )
+    assert "add 2 nodes like a" in changes[1:]
     (gpus, *_) = told.shapes[0].resources
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
 

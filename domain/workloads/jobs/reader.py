@@ -278,6 +278,9 @@ class JobReader(ABC):
     has_fixed_template: bool = False
     """Whether its template stays as it is while it has Pods, so that no Pod can be outdated."""
 
+    replaces_deleted_pods: bool = False
+    """Whether its controller is known to make a deleted Pod again. Spark's fails the job instead."""
+
     keeps_its_size: bool = False
     """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
 

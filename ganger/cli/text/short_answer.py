@@ -1,7 +1,7 @@
 """The first lines of `why`: the headline, the counts, the causes, what the cluster reported, and what would
 help.
 
-The causes and the quote come before the commands, so they are among the first twelve lines. Then follow as
+The causes come first, and have 13 lines at most. Then follow the quote and as
 many remedies as fit. A remedy is whole, with all its commands, or left out. Level 2 cuts nothing.
 All numbers of lines are those of a screen of 100 columns; a narrower screen gets more lines.
 """
@@ -9,14 +9,17 @@ All numbers of lines are those of a screen of 100 columns; a narrower screen get
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.cli.console import STATUS_COLOURS
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
-from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.wording import shorten_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
     agreement_text_by_quote,
+    describe_remedy,
     describe_remedy_test_result,
     headline_of,
     no_remedy_message,
@@ -25,6 +28,7 @@ from ganger.why.answer.headline import (
     secondary_findings,
     untried_remedies_text,
     warnings_not_yet_shown,
+    without_side_remarks,
 )
 from ganger.why.answer.wait_lines import format_time_since
 
@@ -38,13 +42,15 @@ class LineBudget(NamedTuple):
 
 
 MAX_ANSWER_LINES: Final = 18
-LINE_BUDGETS: Final = (LineBudget(10, 4, 2), LineBudget(10, 2, 1), LineBudget(8, 2, 1))
+LINE_BUDGETS: Final = (LineBudget(13, 4, 2), LineBudget(12, 2, 1), LineBudget(10, 2, 1), LineBudget(8, 2, 1))
 """A short answer gets the first of these with which the first remedy fits."""
 
+_LINES_WITH_NOTES: Final = 10
 _MAX_WARNINGS: Final = 3
 _MAX_QUOTE_CHARS: Final = 600
 _MAX_WARNING_CHARS: Final = 240
 _MAX_OTHER_CAUSES: Final = 4
+_MAX_OTHER_FACTS: Final = 3
 _MAX_REMEDIES: Final = 4
 _DOUBTS_LABEL: Final = "Not checked"
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
@@ -70,8 +76,18 @@ def add_causes(
         passages += [(label, wrap_lines(each.text, width)) for label, each in others]
         page.add_field_if_set(*counts)
     else:
-        left = page.scale_line_count(room.causes) - len(page.lines)
+        if answer.outlook is Outlook.WAITING:  # the same wait clears what the job would meet later
+            others = [
+                (label, _as_summary(each) if each.status is Effect.WOULD_BLOCK else each)
+                for label, each in others
+            ]
+        left = page.scale_line_count(min(room.causes, _LINES_WITH_NOTES)) - len(page.lines)
         causes, is_cut = _fit_causes_to_lines(page, clauses, others, left)
+        if is_cut:  # notes go before a cause is cut
+            kept = [each for each in others if not each[1].is_about_unread]
+            causes, _ = _fit_causes_to_lines(
+                page, clauses, kept, page.scale_line_count(room.causes) - len(page.lines)
+            )
         left = 0 if is_cut else left - sum(len(lines) for _, lines in causes)
         if len(lines := wrap_lines(counts[1], width)) <= left:
             page.add_labelled_lines(counts[0], lines)
@@ -86,6 +102,10 @@ def add_causes(
     for label, lines in passages:
         page.add_labelled_lines("" if label == above else label, lines)
         above = label
+
+
+def _as_summary(finding: ShownFinding) -> ShownFinding:
+    return replace(finding, text=finding.summary, clauses=())
 
 
 def _fit_causes_to_lines(
@@ -111,7 +131,10 @@ def _fit_causes_to_lines(
         )
         for label, each in causes[:_MAX_OTHER_CAUSES]:
             is_brief = len(wrap_lines(each.text, width)) <= min(most or brief, brief)
-            yield label, wrap_lines(each.text if is_brief else each.details, width, most)
+            for fact in (
+                [each.text] if is_brief or not each.clauses else each.clauses[: most or _MAX_OTHER_FACTS]
+            ):
+                yield label, wrap_lines(fact, width, most)
         yield _DOUBTS_LABEL, wrap_lines(doubts, width, min(most or brief, brief))
 
     for most in (None, *range(max_lines, 0, -1)):
@@ -133,6 +156,7 @@ def add_quoted_messages(
         if room is None:
             page.add_quote(label, lead, message)
             return
+        message = without_side_remarks(message, answer)
         longest, most = (_MAX_WARNING_CHARS, room.warning) if is_warning else (_MAX_QUOTE_CHARS, room.quote)
         page.add_quote(
             label, lead, " ".join(shorten_message(message, longest).splitlines()), page.scale_line_count(most)
@@ -177,7 +201,9 @@ def add_remedies(
 
     shown: list[HelpfulChange] = []
     for remedy in every if is_whole else [each for each in every if each.level == 1][:_MAX_REMEDIES]:
-        lines = list(remedy_lines(remedy, width))
+        # A command that deletes running work is not given in passing.
+        is_drastic = shown and remedy.loses and remedy.kind == Fix.DELETE and not is_whole
+        lines = list(remedy_lines(replace(remedy, commands=()) if is_drastic else remedy, width))
         left = (
             page.scale_line_count(MAX_ANSWER_LINES)
             - len(page.lines)
@@ -211,14 +237,14 @@ def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: boo
 
 
 def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
-    yield from wrap_lines(f"{remedy.change} ({describe_remedy_test_result(remedy)})", width, hang=2)
+    yield from wrap_lines(describe_remedy(remedy), width, hang=2)
     yield from (UnbrokenLine(f"  {each}") for each in remedy.commands)
 
 
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
     """Format a remedy without its commands, cut to `most` lines but always with its simulation result."""
-    lines = wrap_lines(f"{remedy.change} ({describe_remedy_test_result(remedy)})", width, hang=2)
-    if len(lines) <= most:
+    lines = wrap_lines(describe_remedy(remedy), width, hang=2)
+    if len(lines) <= most or not describe_remedy_test_result(remedy):
         return lines
     change = wrap_lines(remedy.change, width, max(most - 1, 1), hang=2)
     return [*change, truncate_line(f"  ({describe_remedy_test_result(remedy)})", width)]

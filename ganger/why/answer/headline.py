@@ -1,12 +1,13 @@
 """The one headline and the one list of remedies, which the terminal, the page and the agent show."""
 
+import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
+from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
@@ -20,6 +21,10 @@ _LABELS: Final = {
     Effect.CLEARED: "After that",
     Effect.UNKNOWN: "Not checked",
 }
+
+_SIDE_REMARKS: Final = re.compile(
+    r"(?<=\.) no new claims to deallocate.*|(?:(?<=\.)|, pod group) preemption: .*"
+)
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
@@ -162,22 +167,34 @@ def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
     return list(first.values())
 
 
+def describe_remedy(change: HelpfulChange) -> str:
+    """Return the instruction with the result of its test, as in `add a node like n1 (tested)`."""
+    return f"{change.change} ({result})" if (result := describe_remedy_test_result(change)) else change.change
+
+
 def describe_remedy_test_result(change: HelpfulChange) -> str:
-    """Return text such as `tested` or `not enough: …`, with the effects on other jobs."""
+    """Return text such as `tested` or `not enough: …`, with the effects on other jobs.
+
+    It is empty for a wait among other waiting jobs, since no test shows when that ends.
+    """
     if change.is_not_enough:
         return f"not enough: {change.remains}"
-    result = (
-        "then it waits for running jobs" if change.then_waits else "tested" if change.proved else "not tested"
-    )
-    return "; ".join(
-        filter(None, (f"{result} alone" if change.proved and change.caveat else result, change.others))
-    )
+    result = "tested alone" if change.caveat else "tested"
+    if not change.proved:
+        result = "tested; then it waits" if change.then_waits else "not tested"
+    if change.kind == Fix.WAIT_FOR_JOBS and (result != "tested" or change.change.startswith("wait: ")):
+        result = ""
+    return "; ".join(filter(None, (result, change.others)))
 
 
 def rival_jobs_caveat(changes: Iterable[HelpfulChange]) -> str:
     """Return the warning that other waiting jobs may take the room that a remedy frees; empty if none."""
-    first = next((each for each in changes if each.caveat), None)
-    return "" if first is None else f"{'tested alone: ' if first.proved else ''}{first.caveat}"
+    warned = [each for each in changes if each.caveat]
+    first = next((each for each in warned if each.kind != Fix.WAIT_FOR_JOBS), None)
+    if first is None or not first.proved:
+        return "" if first is None else first.caveat
+    is_said = any(each.kind == Fix.WAIT_FOR_JOBS for each in warned)
+    return f"tested alone: {'as if no other job waited' if is_said else first.caveat}"
 
 
 def no_remedy_message(answer: Explanation) -> str:
@@ -210,6 +227,12 @@ def agreement_text_by_quote(answer: Explanation) -> dict[ShownQuote, str]:
             is_own = agrees and quote.by == "ganger"  # that ganger agrees with itself means nothing
             first[quote] = "" if is_own else _agreement_text(agrees, status)
     return first
+
+
+def without_side_remarks(message: str, answer: Brief) -> str:
+    """Return a scheduler's message without remarks on claims and preemption, unless that is the cause."""
+    is_cause = any("preempt" in each.code.lower() for each in answer.findings[:1])
+    return message if is_cause else _SIDE_REMARKS.sub("", message)
 
 
 def warnings_not_yet_shown(

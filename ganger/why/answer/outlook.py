@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.describing.contention import overtakes, pod_start_time
-from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
@@ -47,12 +47,11 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
     main, *others = findings
     if not (prospect.is_tested and prospect.outlook is Outlook.WAITING):  # else it gets another flavor later
         main, *others = (_with_never_starts_clause(case, each, findings) for each in findings)
+    if is_single and main.is_blocking and (prospect.is_tested or main.never):
+        only_lasting = prospect.outlook is Outlook.STUCK or not prospect.is_tested
+        main = main.with_clauses_after_first(_resource_users_clauses(case, main, only_lasting=only_lasting))
     if not (prospect.is_tested and main.is_blocking):
         return [main, *others]
-    if is_single:
-        main = main.with_clauses_after_first(
-            _resource_users_clauses(case, main, only_lasting=prospect.outlook is Outlook.STUCK)
-        )
     if prospect.outlook is Outlook.WAITING:
         if not is_single:
             return [replace(main, summary=("it waits its turn; ", *main.summary)), *others]
@@ -76,8 +75,11 @@ def _with_remaining_cause(
     if prospect.outlook is not Outlook.STUCK:
         return replace(main, summary=(*main.summary, "; ganger cannot tell whether waiting helps"))
     if cause is None:
-        return replace(main, summary=(*main.summary, "; a job ahead of it cannot start"))
+        also = () if main.code == Code.QUEUE_BEHIND_ANOTHER else (*main.summary, "; ")
+        return replace(main, summary=(*also, "a job ahead of it cannot start"))
     then = () if cause.stage is main.stage else ("; after that, ", *cause.summary)
+    if then and cause.never and case.level == 1:  # leave the lines to the cause that lasts
+        main = replace(main, clauses=main.clauses[:1])
     lacks_nodes = cause.stage is Stage.SCHEDULING or cause.code == Code.QUEUE_TOPOLOGY
     if cause.never and not _may_get_new_nodes(case, cause):
         then = (*then, _EVEN_ALONE)
@@ -125,58 +127,58 @@ def _with_caveat_for_plain_job(case: Case, main: Finding, findings: Sequence[Fin
 
 
 def _with_queue_position(case: Case, main: Finding) -> Finding:
-    """Return `main` with the job's queue position, and with the remedy to wait."""
-    competitors, overtakers = competing_jobs_for(case, main), _describe_overtakers(case, main)
-    ahead = () if competitors is None else competitors.ahead
-    if len(ahead) > (
-        main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
-    ):  # these name one job already
-        count = f"{count_noun(len(ahead), 'job')} {by_count(len(ahead), 'is', 'are')} ahead of it: "
-        main = main.with_clauses_after_first([(count, *join_first_few((job,) for job in ahead))])
+    """Return `main` with the jobs ahead, and with the remedy to wait.
+
+    A job is ahead if it is tried earlier and would take the room, or if a strict order puts it first.
+    """
+    queued, competitors = queued_workload(case), competing_jobs_for(case, main) or CompetingJobs()
+    queue = queued.queue if queued is not None and main.stage is Stage.QUEUE else None
+    is_strict = queue is not None and queue.queueing_strategy == "StrictFIFO"
     others = [each for each in main.remedies if each.kind != Fix.WAIT_FOR_JOBS]
-    wait = next((each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS), None)
-    wait = _with_wait_estimate(case, wait or Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=()), competitors)
-    remedies = [_with_deadline_warning(case, wait), *others]
-    if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
-        remedies = [stop, *(each for each in remedies if each.kind != Fix.USE_POLICY_GPU)]
+    waits = (each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS)
+    wait = next(waits, Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs end",)))
+    rivals = set(wait.rivals)
+    ahead = [each for each in competitors.ahead if is_strict or not wait.proved or each.subject in rivals]
+    names = join_first_few((job,) for job in ahead)
+    what = "quota" if main.stage is Stage.QUEUE else "nodes"
+    is_gang = what == "nodes" and case.job.pods_need_each_other and len(case.job.pending) > 1
+    if not ahead and wait.rivals and (is_gang or len(wait.subjects) > 1):
+        # Its room comes piece by piece, and a later job need not wait for all of it.
+        later = join_first_few((Ref.parse(each),) for each in wait.rivals)
+        wait = replace(
+            wait, phrase=("wait: running jobs must end, and ", *later, f" can pass it for the same {what}")
+        )
+    elif not ahead:
+        wait = _with_time_or_rivals(case, wait)
+    elif is_strict:
+        wait = replace(wait, phrase=(f"wait: it is {ordinal(len(ahead) + 1)} in line, behind ", *names))
+    else:
+        need = f" {by_count(len(ahead), 'is ahead of it, and needs', 'are ahead of it, and need')} the same "
+        wait = replace(wait, phrase=("wait: ", *names, need + what))
+    least = "at least " if len(ahead) < len(competitors.ahead) else ""  # the others may need later room
+    behind = f"behind {least}{count_noun(len(ahead), 'job')}" if ahead else ""
+    position = (
+        f"it waits its turn{behind and f', {behind}'}{', first in line' if is_strict and not ahead else ''}"
+    )
+    if overtakers := _describe_overtakers(case, main):
+        position = f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
+        others += filter(None, [_anti_overtaking_remedy(case, main)])
     cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
-    return replace(
-        main, summary=(_describe_queue_position(competitors, overtakers), *cause), remedies=tuple(remedies)
-    )
+    return replace(main, summary=(position, *cause), remedies=(_with_deadline_warning(case, wait), *others))
 
 
-def _describe_queue_position(competitors: CompetingJobs | None, overtakers: str) -> str:
-    behind = (
-        f"behind {count_noun(len(competitors.ahead), 'job')}" if competitors and competitors.ahead else ""
-    )
-    if overtakers:
-        return f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
-    if competitors is None or behind:
-        return f"it waits its turn{behind and f', {behind}'}"
-    return (
-        f"it waits its turn, "
-        f"first {f'of {len(competitors.behind) + 1} jobs' if competitors.behind else 'in line'}"
-    )
-
-
-def _with_wait_estimate(case: Case, wait: Remedy, competitors: CompetingJobs | None) -> Remedy:
-    """Return the wait remedy with the job's queue position or, if first, the latest time room is free."""
-    if competitors is not None and competitors.ahead:
-        words = wait.phrase or ("wait for the jobs ahead",)
-        return replace(wait, phrase=(*words, f"; it is {ordinal(len(competitors.ahead) + 1)} in line"))
-    words = wait.phrase or ("wait until running jobs end",)
+def _with_time_or_rivals(case: Case, wait: Remedy) -> Remedy:
+    """Add to the wait of a job with none ahead when the room is free at the latest, and who can take it."""
     keys = (edit.key for edit in wait.edits if isinstance(edit, DeleteObject) and edit.kind == "Pod")
     pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
-    if (
-        (competitors is None and wait.rivals)
-        or not wait.proved
-        or (end := latest_deadline(case.state, pods, case.now)) is None
-    ):
-        return replace(wait, phrase=words)
-    limit = (
-        f"; by the time limits, the room is free within {format_duration_ceil(max(end - case.now, SECOND))}"
-    )
-    return replace(wait, phrase=(*words, limit), free_by=end)
+    if wait.proved and (end := latest_deadline(case.state, pods, case.now)) is not None:
+        within = format_duration_ceil(max(end - case.now, SECOND))
+        wait = replace(
+            wait,
+            phrase=(*wait.phrase, f"; by the time limits, the room is free within {within}"),
+            free_by=end,
+        )
+    return replace(wait, phrase=(*wait.phrase, "; but ", *wait.caveat)) if wait.caveat else wait
 
 
 def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
@@ -232,16 +234,18 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
             return None
         strict = queue_policy_remedy(queued.queue.name, "queueingStrategy", "StrictFIFO")
         words = (*strict.phrase, ", so that no later job is admitted first")
-        return replace(strict, phrase=words, edits=(), stops_overtaking=True)
+        return replace(strict, kind=Fix.STOP_OVERTAKING, phrase=words, edits=())
     schedulers = {pod.spec.scheduler for pod in case.job.pending}
     is_own = case.unit is not None and case.unit.is_scheduled_by_ganger
-    if (is_own and state.policy is not None) or not (is_own or schedulers == {DEFAULT_SCHEDULER}):
+    if state.policy is not None or not (
+        is_own or (schedulers == {DEFAULT_SCHEDULER} and not state.schedules)
+    ):
         return None
     how = "use --policy gpu" if is_own else "use ganger schedule --policy gpu"
     words = (
         f"{how}, which reserves nodes for a job after {format_duration(GpuPolicy().hold_after_us or 0)}",
     )
-    return Remedy(kind=Fix.USE_POLICY_GPU, phrase=words, stops_overtaking=True)
+    return Remedy(kind=Fix.USE_POLICY_GPU, phrase=words)
 
 
 # The users
@@ -287,4 +291,5 @@ def _lacking_resource_and_nodes(case: Case, main: Finding) -> tuple[str, set[str
     asking = (pod for pod in case.job.pending if main.resource and pod.spec.shape.requested(main.resource))
     if main.stage is not Stage.SCHEDULING or (pod := next(asking, None)) is None:
         return "", set()
-    return main.resource or "", set(FreeRoom(case.state).eligible_nodes(pod))
+    room = FreeRoom(case.state, is_empty=True)
+    return main.resource or "", set(room.eligible_nodes(pod) if room.count_fitting_pods([pod]) else ())

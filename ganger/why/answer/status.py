@@ -15,6 +15,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.history.observed_preemptions import last_preemption_of_group, preemption_of_pod
 from ganger.why.answer.conclusions import SchedulingStatus
@@ -112,6 +113,8 @@ def _not_admitted_status(
     system, quorum = unit.reported.gating_system, status.quorum
     assert system is not None
     message = f"{system.not_admitted}: {unit.reported.message or f'{system.system} has not said why'}"
+    if not unit.reported.message and forbidden_resources(unit.state):
+        message = system.not_admitted
     if unit.reported.admitted:
         message = f"admitted, but {system.system} has not released its Pods yet"
     if unit.group is not None and quorum is not None and quorum.created:

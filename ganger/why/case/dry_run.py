@@ -17,6 +17,7 @@ from ganger.advising.scheduler_verdicts import (
 from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.state.queue import Lane
+from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import messages_match_cause
@@ -113,9 +114,8 @@ class DryRunCycle:
                 and self.reported.refusal
                 and not was_ever_in_log(cluster, state, entity.name)
             ):
-                return UnknownReason(
-                    f"{format_subject(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
-                )
+                advice = "" if forbidden_resources(state) else ". Save the groups, too"
+                return UnknownReason(f"{format_subject(entity.name)} was not read{advice}", (UNREAD_GROUP,))
             return None
         if (nodes := find_unread_nodes(cluster, state)) is not None and nodes.all_of_them:
             return UnknownReason(nodes.text, (UNREAD_NODES,))

@@ -16,6 +16,7 @@ from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers
@@ -200,7 +201,7 @@ class _JobPlanner:
             self._trial.apply_events(self._group_update_events(self._leaves[0], number, min(priorities)))
         if label and group is not None:
             self._trial.apply_events([self._set_topology_event(self._trial.state.groups[group], label)])
-        self._trial.apply_events(self._ungate_pod_events(gang))
+        self._trial.apply_events(self._ungate_pod_events(gang, is_single=number == 1 and not label))
         self._trial.apply_events(self._missing_pod_events(sets, group))
         for root in self._job.groups:
             if root.foreign:
@@ -360,8 +361,11 @@ class _JobPlanner:
             }
             yield PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
 
-    def _ungate_pod_events(self, gang: str | None) -> Iterator[Payload]:
-        """Yield the events that remove the gates of queues from the waiting Pods, and put them in `gang`."""
+    def _ungate_pod_events(self, gang: str | None, *, is_single: bool = False) -> Iterator[Payload]:
+        """Yield the events that remove the gates of queues from the waiting Pods, and put them in `gang`.
+
+        A single Pod leaves its queue's group: kube-scheduler chooses other victims for a Pod than for a gang.
+        """
         is_foreign = self._is_job and any(leaf.foreign for leaf in self._leaves)  # no Pod names such a group
         changes_all = gang or self._placings or is_foreign
         pods = [
@@ -372,6 +376,13 @@ class _JobPlanner:
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
+            if (
+                is_single
+                and is_foreign
+                and pod.spec.scheduler == DEFAULT_SCHEDULER
+                and not self._state.schedules
+            ):
+                group = group if any(leaf.topology_key for leaf in self._leaves) else None
             self._ungate_and_add_flavors(spec, ALL_ROLES)
             body = Raw(
                 canonical_json({**manifests[pod.manifest], "spec": _with_scheduling_group(spec, group)})

@@ -65,6 +65,13 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
         commands=(delete,) if len(pods) <= _MOST_PODS else (),
         stops_no_work=True,
     )
+    if not any(each.reader and each.reader.replaces_deleted_pods for each in owners.values()):
+        step = "; if the Pods differ again, check the webhook of its operator"
+        remedy = Remedy(
+            kind=Fix.RESUBMIT,
+            phrase=("submit ", case.job.parts[0].ref, f" again{step}"),
+            is_exact_repair=True,
+        )
     told = cause.with_clauses_after_first([(*names, f" {differ}: {outdated[pods[0]]}")])
     return [replace(told, remedies=(remedy, *cause.remedies)) if each is cause else each for each in findings]
 

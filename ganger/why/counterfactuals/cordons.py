@@ -95,7 +95,10 @@ def _nodes_to_reopen_for_gang(context: SearchContext, names: Sequence[str]) -> l
 def uncordon_remedy(names: Sequence[str]) -> Remedy:
     return Remedy(
         kind=Fix.UNCORDON,
-        phrase=(f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {first_few(names)}",),
+        phrase=(
+            f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {first_few(names)}",
+            f" when {by_count(len(names), 'its', 'their')} maintenance is over",
+        ),
         edits=tuple(ChangeObject("Node", name, remove_cordon) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         before="unschedulable",
@@ -148,7 +151,7 @@ def _repair_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
     names = [node.name for node in nodes]
     faults = dict.fromkeys(taint for node in nodes for taint in node.taints if _is_fault_taint(taint))
     taints = f"{by_count(len(faults), 'taint', 'taints')} {first_few(map(format_taint, faults))}"
-    rest = f" ({taints})" if all(map(is_condition_taint, faults)) else f", then remove the {taints}"
+    rest = "" if all(map(is_condition_taint, faults)) else f", then remove the {taints}"
     return Remedy(
         kind=Fix.UNTAINT,
         phrase=(f"repair {by_count(len(names), 'node', 'nodes')} {first_few(names)}{rest}",),

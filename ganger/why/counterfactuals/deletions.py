@@ -10,6 +10,7 @@ import msgspec
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
@@ -177,6 +178,7 @@ def _jobs_freeing_room(context: SearchContext, units: _RunningJobs) -> tuple[lis
             not shortfall.is_in_best_domain(plan[0]),
             plan[1][-1].end,
             plan[1][-1].priority,
+            sum(count_gpu_devices(pod.spec.shape.requests) for unit in plan[1] for pod in unit.pods),
             sum(unit.running for unit in plan[1]),
         )
     )

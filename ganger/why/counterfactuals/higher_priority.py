@@ -37,9 +37,11 @@ def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[R
     level = prover.prove(_priority_remedy(context, [same], 1))
     if level is not None:
         if _never_preempts(context):
-            yield level
+            equal = [each for each in _preempting_classes(context) if each.value == same.value]
+            yield (equal and prover.prove(_priority_remedy(context, equal, 1))) or level
         return
-    for classes in (_existing_higher_classes(context), _new_higher_classes(context)):
+    higher = [each for each in _preempting_classes(context) if each.value > same.value]
+    for classes in (higher, _new_higher_classes(context)):
         found = prover.find_smallest_number(len(classes), partial(_priority_remedy, context, classes))
         if found is not None:
             yield found[1]
@@ -52,12 +54,11 @@ def _never_preempts(context: SearchContext) -> bool:
     return own != PREEMPT_LOWER
 
 
-def _existing_higher_classes(context: SearchContext) -> list[_PriorityClass]:
+def _preempting_classes(context: SearchContext) -> list[_PriorityClass]:
     return sorted(
         _PriorityClass(facts.value, name, known=True)
         for name, facts in context.state.priority_classes.items()
-        if context.entity.priority < facts.value <= HIGHEST_USER_PRIORITY
-        and facts.preemption_policy == PREEMPT_LOWER
+        if facts.value <= HIGHEST_USER_PRIORITY and facts.preemption_policy == PREEMPT_LOWER
     )
 
 
@@ -89,11 +90,10 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     recreated = context.recreate_entity_edit(set_class)
     assert recreated is not None, "looked at before"
     creation = () if chosen.known else (_create_class_edit(chosen),)
-    existing = f"PriorityClass {chosen.name}" if chosen.known else ""
-    example, source = existing or str(chosen.value), existing or "a new PriorityClass"
-    words = higher_priority_text_prefix(example)
+    words = higher_priority_text_prefix(chosen.name if chosen.known else "", chosen.value)
     if chosen.value == context.entity.priority:
-        words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
+        words = f"create a PriorityClass with value {chosen.value} that may preempt, and name it in"
+        words = f"name PriorityClass {chosen.name}, which may preempt, in" if chosen.known else words
     remedy = Remedy(
         kind=Fix.RAISE_PRIORITY,
         phrase=(words,),
@@ -108,9 +108,11 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting_pods))
 
 
-def higher_priority_text_prefix(example: str) -> str:
+def higher_priority_text_prefix(existing: str, value: int) -> str:
     """Return the start of the advice to raise the priority; the caller appends the Pods or template."""
-    return f"set a higher priority, such as {example}, in"
+    if existing:
+        return f"set a higher priority, such as PriorityClass {existing}, in"
+    return f"create a PriorityClass with value {value}, and name it in"
 
 
 def _create_class_edit(chosen: _PriorityClass) -> PutObject:

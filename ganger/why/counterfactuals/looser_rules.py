@@ -48,7 +48,7 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
                     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
                     what = f"{part}PodGroup {root.key}"
                 candidate = Remedy(
-                    kind=Fix.DROP_CONSTRAINT,
+                    kind=Fix.DROP_PLACEMENT,
                     phrase=(f"recreate {what} without its topology constraint ({group.topology_key})",),
                     edits=(recreated,),
                     subjects=(group.subject,),
@@ -71,8 +71,9 @@ def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
         pods = [pod for pod in context.waiting_pods if rule.has(pod.spec.shape)]
         if pods:
             words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
+            kind = Fix.DROP_PLACEMENT if "node" in rule.name else Fix.DROP_CONSTRAINT
             candidate = remedy_naming_pods(
-                Remedy(kind=Fix.DROP_CONSTRAINT, phrase=(words,), edits=edits, before=rule.name), pods
+                Remedy(kind=kind, phrase=(words,), edits=edits, before=rule.name), pods
             )
             yield candidate, (context.recreate_pods_edit(pods, leave_unchanged),)
 
@@ -160,7 +161,7 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     if not changes or any(equals_requirement(*each) in changes for each in context.imposed):
         return
     old, new = selector_text(tuple(changes)), selector_text(tuple(filter(None, changes.values())))
-    remedy = Remedy(kind=Fix.DROP_CONSTRAINT, phrase=(f"remove {old} from",), before=old)
+    remedy = Remedy(kind=Fix.DROP_PLACEMENT, phrase=(f"remove {old} from",), before=old)
     if any(changes.values()):
         remedy = Remedy(
             kind=Fix.CORRECT_VALUE, phrase=(f"replace {old} with {new} in",), before=old, after=new

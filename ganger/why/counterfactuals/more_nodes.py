@@ -214,8 +214,6 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
                 *drivers.edits_to_copy_to(name),
             ]
     where = f", but in zone {zone}" if zone else _zone_and_devices_clause(context, models[0])
-    key, nodes = _smallest_topology_key(context), context.state.nodes
-    sizes = Counter(filter(None, (nodes.facts(name).labels.get(key) for name in nodes.names())))
     return Remedy(
         kind=Fix.ADD_NODES,
         phrase=(f"add {_describe_new_nodes(context, numbers)}{where}",),
@@ -224,7 +222,6 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
         before="0",
         after=str(number),
         for_job=number,
-        doubles_domain=key != HOSTNAME and max(numbers.values()) >= max(sizes.values(), default=0),
     )
 
 
@@ -304,7 +301,10 @@ def _search_new_node_kind(
     for shape in context.shapes:
         labels |= labels_selected_by(shape)
     every = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
-    every = [each for each in every if labels.items() <= each.labels.items()] or every
+    labelled = [each for each in every if labels.items() <= each.labels.items()]
+    if not (labelled or all(labels.values())):
+        return None  # an empty value that no node has is a mistake in the selector
+    every = labelled or every
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
     size = min(sizes, key=lambda each: _node_size_sort_key(requests, each), default=Counter({PODS: most}))
     lacking = {

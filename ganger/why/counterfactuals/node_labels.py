@@ -1,16 +1,22 @@
 """Add missing labels to nodes: those that Pods select, and those of topology constraints."""
 
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from functools import partial
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.kube.gpu_names import is_accelerator
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
+_DESCRIBES_HARDWARE = re.compile(r"gpu|accelerator|instance|/arch$|/os$")
 _MAX_VALUES = 4
 _PLACEHOLDER_VALUE = "a"
 """The value for a label that no node has yet. Any value is possible."""
@@ -78,7 +84,22 @@ def _can_add_labels(context: SearchContext, name: str, labels: Mapping[str, str]
 
 def _missing_labels_remedy(context: SearchContext, labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
     missing = (key for key in labels if not all(_node_has_label(context, name, key) for name in names))
-    return label_nodes_remedy({key: labels[key] for key in missing}, names)
+    added, facts = {key: labels[key] for key in missing}, context.state.nodes.facts
+    labelled = (
+        each for each in map(facts, context.state.node_records) if added.items() <= each.labels.items()
+    )
+    if hardware := set(map(_hardware_of, labelled)):
+        misdescribes = any(_hardware_of(facts(name)) not in hardware for name in names)
+    else:
+        misdescribes = any(map(_DESCRIBES_HARDWARE.search, added))
+    return replace(label_nodes_remedy(added, names), misplaces=misdescribes)
+
+
+def _hardware_of(node: NodeFacts) -> Hashable:
+    models = (value for key, value in node.labels.items() if key.endswith("gpu.product"))
+    return *models, *sorted(
+        name for name, amount in node.allocatable.items() if is_accelerator(name) and int(amount)
+    )
 
 
 def label_nodes_remedy(labels: Mapping[str, str], names: Sequence[str]) -> Remedy:

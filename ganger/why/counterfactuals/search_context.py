@@ -168,6 +168,7 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
         commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
         evicts=remedies[0].evicts,
         parts=parts,
+        misplaces=any(part.misplaces for part in parts),
         for_job=next((part.for_job for part in parts if part.for_job), None),
     )
 

@@ -12,6 +12,7 @@ from functools import partial
 from ganger.domain.creation.containers import containers_of, declared_requests_or_limits, to_base_units
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.resources import (
     CPU,
     EPHEMERAL_STORAGE,
@@ -55,6 +56,7 @@ def _candidate_lower_requests(context: SearchContext, resource: str, request: in
     """Return the smaller requests that a user would choose, the largest first.
 
     Large requests are rounded to whole cores or GiB; device counts are powers of two, or a whole node's.
+    With fewer GPUs it is another job. So they are lowered only if no node is that large, and not below half.
     """
     if resource in _STEPS or resource.startswith("hugepages-"):
         step = _rounding_step(resource, request)
@@ -62,7 +64,10 @@ def _candidate_lower_requests(context: SearchContext, resource: str, request: in
     nodes = context.state.nodes
     whole = {int(nodes.facts(name).allocatable.get(resource, 0)) for name in nodes.names()}
     usual = {*whole, *(2**power for power in range(request.bit_length()))}
-    return sorted((each for each in usual if 0 < each < request), reverse=True)
+    if is_gpu(resource) and max(whole, default=0) >= request:
+        return ()
+    least = (request + 1) // 2 if is_gpu(resource) else 1
+    return sorted((each for each in usual if least <= each < request), reverse=True)
 
 
 def _rounding_step(resource: str, asked: int) -> int:

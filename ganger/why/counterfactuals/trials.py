@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 
 T = TypeVar("T", bound=Hashable)
 
@@ -28,6 +28,7 @@ class TrialResult(NamedTuple):
 
     started: bool
     evicted: tuple[str, ...] = ()
+    wastes_gpus: bool = False
 
 
 class TrialFork(Protocol):
@@ -128,7 +129,9 @@ class Prover:
 
     def _test_candidate(self, candidate: Remedy) -> Remedy | None:
         result = self._run_trial(candidate.edits)
-        return replace(candidate, evicts=result.evicted) if result.started else None
+        is_moved = candidate.kind in (Fix.TOLERATE, Fix.DROP_PLACEMENT, Fix.LABEL_NODES)
+        misplaces = candidate.misplaces or (is_moved and result.wastes_gpus)
+        return replace(candidate, evicts=result.evicted, misplaces=misplaces) if result.started else None
 
     def _run_trial(self, edits: Sequence[Edit]) -> TrialResult:
         return self._fork((*self._before, *edits, *self._after))

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -62,7 +63,6 @@ _RECREATING: tuple[Finder, ...] = (
     search_member_reordering,
     search_lower_requests,
     search_fewer_devices,
-    search_constraint_to_drop,
     search_looser_claims,
     search_higher_priority,
 )
@@ -79,24 +79,14 @@ _NAMES: dict[Finder, str] = {
 }
 """The changes that an answer names if the search has ended before them. They can apply to any job."""
 
-SINGLE_CHANGES: tuple[Finder, ...] = (
+_SINGLE_CHANGES: tuple[Finder, ...] = (
     search_selector_fix,
     *_CHEAP_SEARCHES,
     search_repair_and_uncordon,
+    search_constraint_to_drop,
     *_COSTLY_SEARCHES,
     *_RECREATING,
 )
-
-REPAIRS: tuple[Finder, ...] = (
-    search_selector_fix,
-    *_CHEAP_SEARCHES,
-    search_lower_minimum,
-    search_lower_requests,
-    search_fewer_devices,
-    search_constraint_to_drop,
-    search_looser_claims,
-)
-"""Changes that can turn a job that never fits into a job that only waits."""
 
 _ROOM_SEARCHES: tuple[Finder, ...] = (search_more_nodes, search_job_deletions, search_higher_priority)
 """Changes that give the job more room. Two of them are no better than more of one."""
@@ -136,7 +126,7 @@ def find_helpful_changes(
     `fork` tests edits on a copy of the cluster. If `only` is given, just those searches run.
     """
     changes: list[Remedy] = []
-    left = {find: name for find, name in _NAMES.items() if find in (only or SINGLE_CHANGES)}
+    left = {find: name for find, name in _NAMES.items() if find in (only or _SINGLE_CHANGES)}
     try:
         for proved in _run_searches_in_order(context, fork, budget, left, only):
             changes.append(proved)
@@ -165,7 +155,7 @@ def _run_searches_in_order(
     """Yield changes that start the waiting object. Each finished search is removed from `left`.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
-    enough, pairs are tried.
+    enough, pairs are tried. The correction of a mistake is yielded even if it is not enough.
     """
     if not context.waiting_pods or fork(()).started:
         return
@@ -174,7 +164,7 @@ def _run_searches_in_order(
         return
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
-    for find in only or SINGLE_CHANGES:
+    for find in only or _SINGLE_CHANGES:
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH_CHANGES:
             return
         prover = Prover(fork)
@@ -185,6 +175,7 @@ def _run_searches_in_order(
         left.pop(find, None)
         if find is not search_repair_and_uncordon:
             not_helpful += [(find, candidate) for candidate in prover.not_helpful]
+    yield from (each for _, each in not_helpful if each.kind.harm is Harm.AS_MEANT and each.kind not in kinds)
     if not (kinds or only):
         yield from _search_pairs_of_changes(context, fork, not_helpful)
 

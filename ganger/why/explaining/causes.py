@@ -7,10 +7,11 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_uncounted_pods
 from ganger.domain.findings.phrase import Phrase, phrase
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.domain.log.events import GroupFinding, ShapeFinding
+from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
@@ -20,6 +21,7 @@ from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group,
 from ganger.why.explaining.misfits.nearly_suitable import (
     describe_nearly_suitable,
     first_waiting_pod,
+    suitability_for_pod,
     suitability_for_shape,
 )
 from ganger.why.explaining.misfits.why_none_fits import (
@@ -157,23 +159,26 @@ def _build_root_cause(
 ) -> RootCause:
     last = path[-1]
     shapes = findings.shapes.get(last.group, ())
+    path[-1] = last = _with_gpus_as_shortage(state, last, shapes, now)
+    is_after_own = any(each.placed for each in findings.groups.values())
     pinned = next((each for each in reversed(path) if each.topology_key is not None), None)
     best = None if pinned is None else domain_closest_to_fitting(pinned)
     late = last.untried if extra_members_do_not_fit(last) else ()
     pods = late if not shapes else shapes[0].pods
     domain, misfit = (
         None if pinned is None else pinned.domain,
-        _explain_unfit_group(state, last, shapes, now, alone=pinned is None),
+        _explain_unfit_group(state, last, shapes, now, alone=pinned is None, is_after_own=is_after_own),
     )
     if last.placements and best is not None:
         domain = best.domain
+        lacking = next((each.resource for each in last.placements if each.resource), None)
         text = summarize_domains(last, where=_last_tried_domain_clause(path[:-1]))
         said = (
             text,
             *_pinned_domain_clauses(state, last),
-            *(misfit.reasons if misfit.kind in _CLAIM_CAUSES else ()),
+            *(misfit.reasons if misfit.kind in _CLAIM_CAUSES or not lacking else ()),
         )
-        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
+        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource or lacking)
     first, *more = misfit.clauses
     more += _affinity_clauses(state, pinned)
     if pinned is not None and pinned.placements and not misfit.on_nodes:
@@ -191,6 +196,28 @@ def _build_root_cause(
         domain=domain,
         topology_key=None if pinned is None else pinned.topology_key,
     )
+
+
+def _with_gpus_as_shortage(
+    state: State, group: GroupFinding, shapes: Sequence[ShapeFinding], now: int
+) -> GroupFinding:
+    """Name the GPUs for each topology domain that lacks them too. The attempt has named any one resource."""
+    pod = first_waiting_pod(state, shapes[0]) if len(shapes) == 1 and group.placements else None
+    gpu = next((name for name, _ in pod.spec.shape.requests if is_gpu(name)), None) if pod else None
+    if pod is None or gpu is None or all(each.resource in (gpu, "", None) for each in group.placements):
+        return group
+    if (nodes := suitability_for_pod(state, pod, now)) is None:
+        return group
+    room, requested = nodes.count_fitting_by_domain(gpu, str(group.topology_key)), pod.spec.shape.requested
+
+    def with_gpus(each: PlacementFinding) -> PlacementFinding:
+        pods = (
+            int(each.asked) // requested(each.resource) if each.resource and requested(each.resource) else 0
+        )
+        free, fitting = room.get(each.domain, (0, pods))
+        return replace(each, resource=gpu, asked=pods * requested(gpu), free=free) if fitting < pods else each
+
+    return replace(group, placements=tuple(map(with_gpus, group.placements)))
 
 
 def _affinity_clauses(state: State, pinned: GroupFinding | None) -> list[Phrase]:
@@ -238,7 +265,13 @@ def _pinned_domain_clauses(state: State, last: GroupFinding) -> tuple[str, ...]:
 
 
 def _explain_unfit_group(
-    state: State, last: GroupFinding, shapes: Sequence[ShapeFinding], now: int, *, alone: bool
+    state: State,
+    last: GroupFinding,
+    shapes: Sequence[ShapeFinding],
+    now: int,
+    *,
+    alone: bool,
+    is_after_own: bool,
 ) -> WhyNoneFits:
     """Explain why the members of a PodGroup do not fit. `alone`: no topology constraint applies to it."""
     if not shapes:
@@ -248,7 +281,9 @@ def _explain_unfit_group(
             _explain_refusal_without_misfit(state, last),
         )
     shape = shapes[-1] if last.text == NEEDED_MEMBER else shapes[0]
-    misfit = explain_why_none_fits(state, shape, now, max(last.minimum - last.scheduled, 1))
+    misfit = explain_why_none_fits(
+        state, shape, now, max(last.minimum - last.scheduled, 1), is_after_own=is_after_own
+    )
     is_about_room = alone and misfit.kind in (CauseKind.RESOURCES, *_CLAIM_CAUSES)
     if is_about_room and (needed := _explain_room_shortage(state, last, shape, now)) is not None:
         return needed

@@ -73,7 +73,7 @@ def domain_noun(key: str) -> str:
 
 def _describe_domain_refusal(each: PlacementFinding) -> str:
     if not each.resource:
-        return each.reason
+        return each.reason.replace("node(s) ", "whose nodes ", 1)
     if int(each.free) < int(each.asked):
         return insufficient_text(each.resource)
     return f"with enough {each.resource} in sum, but not node by node"

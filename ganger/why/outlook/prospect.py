@@ -76,7 +76,8 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
     if main.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         main = next((each for each in findings if each.stage is Stage.STARTUP), main)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
-    if has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings):
+    is_idle = has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings)
+    if is_idle and main.code != Code.CONTROLLER_MISSED_RUNS:
         return Prospect(Outlook.IDLE)
     if main.status is Effect.WAITS or (main.is_contention and _is_under_way(main, findings)):
         return Prospect(Outlook.WAITING)
@@ -174,8 +175,6 @@ def _has_no_placement(later: Case) -> bool:
     from ganger.why.case.planned_pods import plan_job_with_all_pods
     from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 
-    if not any(users_of_nodes(later.original or later)):
-        return True  # no job ends, so the scheduler meets the same nodes again and again
     plan = plan_job_with_all_pods(later)
     if plan.entity is None or plan.entity.gate is not None or len(plan.pods) == 1:
         return True

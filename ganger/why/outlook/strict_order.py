@@ -47,7 +47,7 @@ def _stuck_workloads(
     later: Case, queues: KueueSnapshot, queue: ClusterQueue, is_stuck: Callable[[Case], bool]
 ) -> list[KueueWorkload]:
     """Return the waiting Workloads of `queue` that never start, up to the first that gets no quota."""
-    objects, stuck, tested = queues.objects, [], dict[str, bool]()
+    objects, stuck, tested = queues.objects, list[KueueWorkload](), dict[str, bool]()
     waiting = (each for each in objects.workloads.values() if not each.reservation)
     own = (each for each in waiting if (home := cluster_queue_of(objects, each)) and home.name == queue.name)
     for each in sorted(own, key=queue_sort_key):
@@ -64,6 +64,4 @@ def _stuck_workloads(
 
 
 def _lacks_quota(later: Case, queues: KueueSnapshot, workload: KueueWorkload) -> bool:
-    other = QueuedWorkload(later, queues, workload, ())
-    admission = other.admission
-    return admission.outcome == "waits" and bool(other.failed_flavor_attempts or admission.no_topology)
+    return QueuedWorkload(later, queues, workload, ()).lacks_quota

@@ -7,24 +7,27 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Remedy, Stage
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.why.case.case import Case
+from ganger.why.case.edit_commands import kubectl_commands_for
+from ganger.why.counterfactuals.cordons import search_node_repairs, search_nodes_to_uncordon
 from ganger.why.counterfactuals.more_nodes import search_more_nodes
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.search_context import combine_remedies
+from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.job_search import JobSearch
-from ganger.why.remedies.judging import verify_remedy
+from ganger.why.remedies.judging import case_after_other_jobs, verify_remedy
 
 
 def quota_and_nodes_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
     """Return a remedy that only adds quota and nodes; None if none is enough. Raises `BudgetExhausted`.
 
-    Each flavor's quota increase is tried in turn. Nodes are then added to a cluster copy with that quota.
+    Each flavor's quota increase is tried in turn. Then nodes are brought back or added, on a copy.
     """
     in_queue = [[each] for each in _raise_quota_remedies_at(Stage.QUEUE, findings)] or [[]]
     for raises in in_queue:
         whole = _complete_remedy_with_nodes(
             case, findings, [*raises, *_raise_quota_remedies_at(Stage.CREATION, findings)[:1]], budget
         )
-        if whole is not None and not (whole.remains or whole.evicts):
+        if whole is not None and not (whole.leaves_job_blocked or whole.evicts):
             return whole
     return None
 
@@ -39,20 +42,24 @@ def _complete_remedy_with_nodes(
 ) -> Remedy | None:
     if (
         len(parts) > 1
-        and not (whole := verify_remedy(case, findings, _merge_remedies(parts), budget)).remains
+        and not (whole := verify_remedy(case, findings, _merge_remedies(parts), budget)).leaves_job_blocked
     ):
         return whole
-    if (after := case.after_edits([edit for each in parts for edit in each.edits])) is None:
+    base = case_after_other_jobs(case, findings) if prospect_of(case, findings).needs_repair else case
+    if (after := base.after_edits([edit for each in parts for edit in each.edits])) is None:
         return None
     search = JobSearch(after, budget)
-    helpful = search.find_changes(search_more_nodes) if search.lacks_nodes else None
-    if helpful is not None and helpful.is_incomplete:
-        raise BudgetExhausted
-    return (
-        verify_remedy(case, findings, _merge_remedies([*parts, *helpful.changes]), budget)
-        if helpful and helpful.changes
+    helpful = (
+        search.find_changes(search_nodes_to_uncordon, search_node_repairs, search_more_nodes)
+        if search.lacks_nodes
         else None
     )
+    if helpful is not None and helpful.is_incomplete:
+        raise BudgetExhausted
+    if not (helpful and helpful.changes):
+        return None
+    nodes = replace(helpful.changes[0], commands=kubectl_commands_for(case, helpful.changes[0].edits))
+    return verify_remedy(case, findings, _merge_remedies([*parts, nodes]), budget)
 
 
 def _merge_remedies(parts: Sequence[Remedy]) -> Remedy:

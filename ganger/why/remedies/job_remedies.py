@@ -16,6 +16,7 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manif
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
@@ -33,12 +34,14 @@ from ganger.why.case.job_edits import (
     lower_minimum_at_source_remedy,
     template_edits,
 )
-from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
+from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.counterfactuals.rivals import needs_only_resources
 from ganger.why.counterfactuals.search_context import combine_remedies
 
 _JOB = BatchJobReader.declared
+_MOST_MOVED = 2
 
 
 def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None:
@@ -51,7 +54,7 @@ def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None
     whole = replace(combine_remedies(*distinct.values()), evicts=change.evicts)
     if any(each.kind == "resubmit" for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
-    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or not case.job.needs_room_for_all)
+    is_one_by_one = plan.gang is not None or (len(plan.pods) > 1 and not case.job.needs_room_for_all)
     return with_victims_clause(case, whole, are_examples=is_one_by_one)
 
 
@@ -82,6 +85,41 @@ def shrink_to_bound_pods_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
     if FreeRoom(case.state, is_empty=True).count_fitting_pods(job.pending) == 0 < len(job.pending):
         return None
     return fewer_pods_remedy(case, by=len(plan.pods))
+
+
+def move_services_remedy(case: Case, later: Case, deletion: Remedy) -> Remedy | None:
+    """Propose to move the one or two Deployments that `deletion` stops, if other nodes have room."""
+    jobs = list(map(Ref.parse, deletion.subjects))
+    if len(jobs) > _MOST_MOVED or any(job.kind != "Deployment" for job in jobs):
+        return None
+    after = later.after_edits(deletion.edits)
+    if (
+        after is None
+        or (plan := plan_job_with_all_pods(after)).entity is None
+        or plan.entity.gate is not None
+    ):
+        return None
+    taken = {each.node for each in plan.trial.decide(plan.entity).bindings}
+    pods = [pod for job in jobs for pod in case.for_other_job(job).job.bound if pod.node in taken]
+    (room := FreeRoom(case.state)).exclude_nodes(taken)
+    if not pods or not all(
+        needs_only_resources(case.state, pod)
+        and not case.state.has_claims([pod])
+        and room.count_fitting_shapes({pod.spec.shape: len(pods)}) == len(pods)
+        for pod in pods
+    ):
+        return None
+    nodes = first_few(sorted({str(pod.node) for pod in pods}))
+    return Remedy(
+        kind=Fix.MOVE_SERVICE,
+        phrase=(
+            "move ",
+            *join_first_few((job,) for job in jobs),
+            f" from {nodes} to other nodes, which have room",
+        ),
+        edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
+        subjects=deletion.subjects,
+    )
 
 
 class _RemedyTranslator:

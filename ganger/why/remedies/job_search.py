@@ -8,6 +8,8 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.gpu_names import count_gpu_devices
+from ganger.domain.log.events import PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -17,19 +19,17 @@ from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
 from ganger.why.checks.awaited.ending_jobs import job_will_end, running_job_of
-from ganger.why.checks.common.free_room import remedy_kinds_for_oversized_job
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
 from ganger.why.counterfactuals.trials import TrialResult
 from ganger.why.counterfactuals.would_help import (
-    REPAIRS,
-    SINGLE_CHANGES,
     Finder,
     HelpfulChanges,
     find_helpful_changes,
     waiting_entity,
 )
+from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 from ganger.why.trial.setbacks import relies_on_node_recovery
 from ganger.why.trial.trial import Trial, budget_interrupts_cel
 from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
@@ -73,21 +73,13 @@ class JobSearch:
             return None
         return try_preempt_others(self._trial, self._goal.kind, self._goal.key, self._budget)
 
-    def find_changes(self, *only: Finder, has_repairs: bool = False) -> HelpfulChanges:
-        """Return the changes that would start the job now. `only` limits which searches run.
-
-        With `has_repairs`, only single changes are tried, no pairs.
-        """
-        return self._search_changes_on_trial(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
+    def find_changes(self, *only: Finder) -> HelpfulChanges:
+        """Return the changes that would start the job now. `only` limits which searches run."""
+        return self._search_changes_on_trial(self._trial, only)
 
     def find_repairs_on(self, later: Case) -> HelpfulChanges:
         """Return the changes with which the job starts in `later`, where the other jobs have ended."""
-        trial = plan_job_with_all_pods(later).trial
-        return self._search_changes_on_trial(trial, REPAIRS)
-
-    def shrinking_remedy_kinds(self) -> frozenset[str]:
-        """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
-        return remedy_kinds_for_oversized_job(self.plan.trial.state, self.plan.pods, self._case.job)
+        return self._search_changes_on_trial(plan_job_with_all_pods(later).trial, ())
 
     def _search_changes_on_trial(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
         return search_changes_on(
@@ -146,7 +138,9 @@ def search_changes_on(
 
     if (entity := waiting_entity(state, kind, key)) is None:
         return HelpfulChanges()
-    goal = start_goal_for(state, kind, key)
+    goal, pods = start_goal_for(state, kind, key), state.pending_pods_of(entity)
+    largest = max(pods, key=lambda pod: count_gpu_devices(pod.spec.shape.requests), default=None)
+    suitability = suitability_for_pod(state, largest, trial.now)
 
     def try_edits(edits: Sequence[Edit]) -> TrialResult:
         budget.spend(1 + len(edits) // _EDITS_FOR_ONE_TRY)
@@ -156,11 +150,11 @@ def search_changes_on(
         except Refused:
             return TrialResult(started=False)
         evicted = changed.run(goal, budget)
-        if evicted is None or relies_on_node_recovery(
-            state, changed.state, entity, changed.payloads[len(trial.payloads) :]
-        ):
+        payloads = changed.payloads[len(trial.payloads) :]
+        if evicted is None or relies_on_node_recovery(state, changed.state, entity, payloads):
             return TrialResult(started=False)
-        return TrialResult(started=True, evicted=evicted)
+        nodes = {each.node for each in payloads if isinstance(each, PodBound | PodAssumed)}
+        return TrialResult(True, evicted, suitability is not None and suitability.is_any_not_meant(nodes))
 
     with budget_interrupts_cel(budget):
         return find_helpful_changes(

@@ -34,16 +34,19 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == Fix.WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
         is_repair = prospect_of(case, findings).needs_repair and _starts_after_other_jobs(
-            case, findings, remedy
+            case, findings, remedy, after
         )
         return replace(remedy, then_waits=is_repair)
 
 
-def _starts_after_other_jobs(case: Case, findings: Sequence[Finding], remedy: Remedy) -> bool:
-    later = case_after_other_jobs(case, findings).after_edits(remedy.edits)
-    return later is not None and not any(
-        each.needs_change for each in remaining_findings(later, findings, case)
-    )
+def _starts_after_other_jobs(case: Case, findings: Sequence[Finding], remedy: Remedy, after: Case) -> bool:
+    """Whether the changed job starts later. If Kueue admits it at once, it keeps the flavors of today."""
+    if (later := case_after_other_jobs(case, findings).after_edits(remedy.edits)) is None:
+        return False
+    now, then = (queued and queued.admission for queued in map(queued_workload, (after, later)))
+    if now and then and now.outcome == "admitted" and now.flavors != then.flavors:
+        return False
+    return not any(each.needs_change for each in remaining_findings(later, findings, case))
 
 
 def case_after_other_jobs(case: Case, findings: Sequence[Finding]) -> Case:
@@ -91,8 +94,11 @@ def remaining_findings(after: Case, before: Sequence[Finding], case: Case) -> li
     """
     left = findings_left(after, before)
     is_sole_cause = all(each.code in BEHIND_CODES for each in before if each.needs_change)
-    if is_sole_cause or prospect_of(case, before).blocker is not None:
+    if is_sole_cause or (prospect := prospect_of(case, before)).blocker is not None:
         return left
+    is_behind = bool(left) and left[0].code in BEHIND_CODES and left[0].needs_change
+    if is_behind and not prospect.is_tested and prospect_of(after, left).blocker is not None:
+        return [replace(left[0], summary=("a job ahead of it cannot start",)), *left[1:]]
     return [each for each in left if each.code not in BEHIND_CODES]
 
 

@@ -11,15 +11,17 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.codes import BEFORE_NODES_CODES, QUOTA_CODES, Code
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
 from ganger.domain.findings.finding import (
     Effect,
     Finding,
     Fix,
+    Outlook,
     Remedy,
     Stage,
 )
-from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
+from ganger.domain.findings.harm import ranked_remedies
+from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -51,20 +53,20 @@ class RemedyResults(NamedTuple):
     """A job's findings with their tested remedies.
 
     `not_tried` names the changes skipped when the search budget ran out. `plugin_error` is set if a broken
-    third-party plugin prevented all tests. `failures` describes each search that raised an error. `fitting`
-    has the remedy kinds that shrink an oversized job, for `ranked_remedies`.
+    third-party plugin prevented all tests. `failures` describes each search that raised an error.
+    `needs_repair` means that waiting does not help.
     """
 
     findings: list[Finding]
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
     failures: tuple[str, ...] = ()
-    fitting: frozenset[str] = frozenset()
+    needs_repair: bool = False
 
     @property
     def remedies(self) -> list[Remedy]:
         """Return the remedies of all findings, ranked as they are shown to the user."""
-        return ranked_remedies(self.findings, self.fitting)
+        return ranked_remedies(self.findings, needs_repair=self.needs_repair)
 
 
 class RemedyCache(Protocol):
@@ -86,7 +88,7 @@ def with_remedies(
     If Pods of a plain Job wait for nodes, it must start the next one, or with `all_pods` all of them.
     """
     if budget is None or not case.level:
-        return RemedyResults(list(findings), fitting=_remedy_kinds_to_fit_quota(findings))
+        return RemedyResults(list(findings), needs_repair=_needs_repair(case, findings))
     is_at_scheduler = bool(findings) and findings[0].stage is Stage.SCHEDULING and len(case.job.pending) > 1
     if is_at_scheduler and not all_pods and case.job.pods_need_each_other is None:
         case = dataclasses.replace(case, tests_next_pod=True)
@@ -105,7 +107,7 @@ class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
         self._not_tried: dict[str, None] = {}
-        self._fitting = _remedy_kinds_to_fit_quota(findings)
+        self._needs_repair = _needs_repair(case, findings)
 
     def run(self) -> RemedyResults:
         findings = [
@@ -117,7 +119,7 @@ class _RemedyTests:
         with self._skip_search_on_failure("more quota with more nodes"):
             findings = self._with_quota_and_nodes_remedy(findings)
         index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
-        if index is not None and not self._waits_for_stuck_member():
+        if index is not None and not self._waits_for_stuck_member() and not _has_outdated_pods(findings):
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
             with self._skip_search_on_failure("changes of the nodes and of the job"):
                 for found in filter(
@@ -138,7 +140,7 @@ class _RemedyTests:
             f"the search for {name} failed with {error}, which is a fault of ganger"
             for name, error in self._budget.failures.items()
         )
-        return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._fitting)
+        return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._needs_repair)
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:
@@ -187,7 +189,7 @@ class _RemedyTests:
         raises = (
             each for finding in findings for each in finding.remedies if _is_sufficient_capacity_remedy(each)
         )
-        if cause is None or any(each.proved or not self._not_tried for each in raises):
+        if cause is None or any(each.proved or each.then_waits or not self._not_tried for each in raises):
             return findings
         from ganger.why.remedies.across_stages import quota_and_nodes_remedy
 
@@ -216,6 +218,10 @@ class _RemedyTests:
                     from ganger.why.remedies.rival_jobs import check_against_rivals
 
                     found = check_against_rivals(case, self._findings[0], found)
+                if found.kind == Fix.LOWER_MINIMUM and self._needs_repair:
+                    found = replace(found, phrase=(*found.phrase, f", if it can run with {found.after}"))
+                if found.kind is Fix.DROP_PLACEMENT and found.before == "nodeSelector":
+                    found = replace(found, phrase=(*found.phrase, ", if other nodes will do"))
                 yield with_note_on_other_pods(case, found)
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
@@ -227,10 +233,16 @@ class _RemedyTests:
     def _search_remedies(self) -> Iterator[Remedy]:
         """Yield the remedies that the searches at the scheduling stage find.
 
-        If waiting cannot help, remedies are sized for the cluster after the running jobs have ended, so that
-        the job is not shrunk to the capacity that happens to be free now.
+        A job that cannot start need only be made to wait. So its remedies are sized for the cluster after the
+        running jobs have ended. Only a preemption depends on what runs now.
         """
-        from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
+        from ganger.why.counterfactuals.higher_priority import search_higher_priority
+        from ganger.why.counterfactuals.would_help import HelpfulChanges
+        from ganger.why.remedies.job_remedies import (
+            move_services_remedy,
+            shrink_to_bound_pods_remedy,
+            to_job_remedy,
+        )
         from ganger.why.remedies.job_search import JobSearch
 
         case, search = self._case, JobSearch(self._case, self._budget)
@@ -239,26 +251,26 @@ class _RemedyTests:
         with self._skip_search_on_failure("--preempt-others"):
             if (flag := search.preempt_others_remedy()) is not None:
                 yield verify_against_other_stages(case, self._findings, flag)
-        repairs = None
-        if prospect_of(case, self._findings).needs_repair:
-            self._fitting |= search.shrinking_remedy_kinds()
-            if users_of_nodes(case).ending:
-                repairs = search.find_repairs_on(case_after_other_jobs(case, self._findings))
-        now = search.find_changes(has_repairs=bool(repairs and repairs.changes))
-        self._not_tried |= dict.fromkeys(now.not_tried)
-        later = {each.kind: each for each in (repairs.changes if repairs else ())}
-        for tried in now.changes:
-            if tried.kind in later and tried.kind in SHRINKING_KINDS:
-                continue
-            later.pop(tried.kind, None)
-            if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
-                yield verify_against_other_stages(case, self._findings, remedy)
-        for tried in later.values():
+        base, repairs = case, HelpfulChanges()
+        if self._needs_repair and any(users_of_nodes(case)):
+            repairs = search.find_repairs_on(base := case_after_other_jobs(case, self._findings))
+        now = search.find_changes() if base is case else search.find_changes(search_higher_priority)
+        self._not_tried |= dict.fromkeys((*repairs.not_tried, *now.not_tried))
+        for tried in repairs.changes:
             if not tried.evicts and (remedy := to_job_remedy(case, search.plan, tried)) is not None:
                 yield self._verify_if_needed(remedy)
-        smaller = shrink_to_bound_pods_remedy(case, search.plan)
-        if smaller is not None and all(each.kind != smaller.kind for each in (*now.changes, *later.values())):
-            yield from (each for each in (self._verify_if_needed(smaller),) if each.proved)
+        for tried in now.changes:
+            if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
+                if tried.kind.harm is Harm.AS_MEANT:  # the search also gives one that is not enough
+                    yield self._verify_if_needed(remedy)
+                else:
+                    yield verify_against_other_stages(case, self._findings, remedy)
+        found = {each.kind: each for each in (*now.changes, *repairs.changes)}
+        others = [None if Fix.LOWER_MINIMUM in found else shrink_to_bound_pods_remedy(case, search.plan)]
+        if self._needs_repair and Fix.DELETE in found:
+            others.append(move_services_remedy(case, base, found[Fix.DELETE]))
+        verified = map(self._verify_if_needed, filter(None, others))
+        yield from (each for each in verified if each.proved or each.then_waits)
 
 
 def _may_other_jobs_wait(case: Case) -> bool:
@@ -271,9 +283,19 @@ def _may_other_jobs_wait(case: Case) -> bool:
     return has_queues or any(pod.key not in own for pod in waiting)
 
 
-def _remedy_kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
-    return (
-        SHRINKING_KINDS if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
+def _needs_repair(case: Case, findings: Sequence[Finding]) -> bool:
+    if not (findings and case.level):
+        return False
+    prospect = prospect_of(case, findings)
+    return prospect.needs_repair or (
+        prospect.outlook is Outlook.UNKNOWN and any(each.never for each in findings)
+    )
+
+
+def _has_outdated_pods(findings: Sequence[Finding]) -> bool:
+    """Whether the job's Pods differ from its template, so that no change of the template is called for."""
+    return any(
+        each.is_exact_repair and each.kind == Fix.RESUBMIT for one in findings for each in one.remedies
     )
 
 
@@ -287,7 +309,7 @@ def _lacks_quota_or_nodes(finding: Finding) -> bool:
 def _is_sufficient_capacity_remedy(remedy: Remedy) -> bool:
     """Return True if the remedy only adds quota or nodes, evicts no Pod, and has failed no test."""
     is_harmless = _ADDING_KINDS.issuperset(remedy.kind.split("+")) and not remedy.evicts
-    return is_harmless and bool(remedy.edits) and not remedy.remains
+    return is_harmless and bool(remedy.edits) and not remedy.leaves_job_blocked
 
 
 def _without_useless_remedies(finding: Finding) -> Finding:
@@ -382,14 +404,14 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
     floor = max(each.priority for each in (own, *victims))
     if remedy.parts or (victims and all(each.priority < own.priority for each in victims)):
         return None
-    classes = ((each.value, f"PriorityClass {name}") for name, each in state.priority_classes.items())
+    classes = ((each.value, name) for name, each in state.priority_classes.items())
     higher = (each for each in classes if floor < each[0] <= HIGHEST_USER_PRIORITY)
-    value, example = min(higher, default=(floor + 1, str(floor + 1)))
+    value, existing = min(higher, default=(floor + 1, ""))
     if reader is KAI_QUEUES and exceeded_kai_limits(
         tree, own._replace(preemptible=is_preemptible("", value))
     ):
         return None  # with that priority it is not preemptible, and must fit the quota
     if str(value) == remedy.after:
         return remedy
-    phrase = (higher_priority_text_prefix(example), *remedy.phrase[1:])
+    phrase = (higher_priority_text_prefix(existing, value), *remedy.phrase[1:])
     return replace(remedy, phrase=phrase, edits=(), before=str(own.priority), after=str(value))

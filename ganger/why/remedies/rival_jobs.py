@@ -21,6 +21,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.capacity_bound import CapacityBound
+from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -29,6 +30,7 @@ from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
+from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import (
     Rivalry,
     needs_only_resources,
@@ -81,12 +83,17 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
         remedy = _with_nodes_for_jobs_ahead(case, plan, rivalry, remedy, ahead_rivals)
         return _with_rival_caveat(remedy, [each for each in taking if each in queue.ahead], taking, "room")
     goes_first = is_in_return_window(case.state.gpu.jobs.get(plan.entity.name), case.now)
+    if remedy.kind == Fix.WAIT_FOR_JOBS and len(plan.pods) == 1:  # only a smaller Pod can pass a single Pod
+        rivals = [each for each in rivals if each.is_ahead or not _asks_no_less(each.demand, plan.pods[0])]
     if (
         not goes_first
         and len(rivals) > len(ahead_rivals)
         and (taking := _rivals_taking_nodes(plan, rivalry, rivals))
     ):
-        return _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "room")
+        remedy = _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "room")
+        if all(each.demand.priority < plan.entity.priority for each in rivals if each.job in taking):
+            return replace(remedy, caveat=(*remedy.caveat, ", while this one is in backoff"))
+        return remedy
     if (
         case.state.read_objects
         and (queued := competitors_in_gang_queue(case, without_pods=True))
@@ -101,6 +108,14 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     )
 
 
+def _asks_no_less(demand: Demand, pod: Pod) -> bool:
+    return demand.scheduler == pod.spec.scheduler and all(
+        shape.requested(name) >= int(amount)
+        for shape, _ in demand.counts
+        for name, amount in pod.spec.shape.requests
+    )
+
+
 def _with_rival_caveat(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
     caveat: Phrase = (f"another job can take the {what} first, such as ", *takers[:1])
     if ahead:
@@ -112,7 +127,13 @@ def _with_rival_caveat(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Re
 
 
 def _requires_resubmit(remedy: Remedy) -> bool:
-    return harm_of(remedy) in (Harm.OTHER_PLACE, Harm.FEWER_PODS, Harm.RECREATES, Harm.OTHER_REQUESTS)
+    return harm_of(remedy) in (
+        Harm.GIVES_UP,
+        Harm.OTHER_PLACE,
+        Harm.FEWER_PODS,
+        Harm.RECREATES,
+        Harm.OTHER_REQUESTS,
+    )
 
 
 def _frees_room_gradually(remedy: Remedy) -> bool:
@@ -129,7 +150,7 @@ def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
         return None
     gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
     top = case.job.parts[0].reader if is_asked_about_whole_job(case) else None
-    if top is not None and harm_of(remedy) >= Harm.RECREATES and _requires_resubmit(remedy):
+    if top is not None and harm_of(remedy) in (Harm.GIVES_UP, Harm.RECREATES, Harm.OTHER_REQUESTS):
         gone += () if top.rolls_out else after.job.bound
     if not gone:
         return after
@@ -168,13 +189,19 @@ def _rivals_taking_quota(
             else list(map((queued_workload(case) or queued).job_of, _strict_fifo_rivals(queued)))
         )
     own = {queued.workload.key, *(each.key for each in queued.waiting_siblings)}
+    usable = queued.usable_flavors(queued.workload)
     keys = [
         key
-        for key in settled.admitted
+        for key, admission in settled.admitted.items()
         if queued.shares_quota_with(queued.objects.workloads[key]) and key not in own
+        if not usable or any(usable.intersection(each.values()) for each in admission.flavors.values())
     ]
     keys += [key for key in (queued.admission.ahead, *queued.admission.blocked_by) if key]
-    jobs = map((queued_workload(case) or queued).job_of, keys)
+    job_of, ahead = (queued_workload(case) or queued).job_of, set(queue.ahead)
+    if keys and remedy.kind == Fix.WAIT_FOR_JOBS:  # each of these would take the quota in its turn
+        waiting = (each for each in queued.objects.workloads.values() if job_of(each.key) in ahead)
+        keys += [each.key for each in waiting if not queued.for_other_workload(each).lacks_quota]
+    jobs = map(job_of, keys)
     return [job for job in dict.fromkeys(jobs) if not (is_strict and job in queue.behind)]
 
 
@@ -240,12 +267,19 @@ def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> l
     waits = case.unit.entity if case.unit is not None and not _requires_resubmit(remedy) else None
     own_place = (-own_entity.priority + 1,) if waits is None else scheduling_order_key(case, waits)
     keeps_order = own_entity.name in state.gpu.holds
-    rivals = []
+    rivals, empty = [], FreeRoom(state, is_empty=True)
     for waiting, demand in waiting_rivals(state, own_entity):
         entity = waiting if isinstance(waiting, Entity) else None
         before = waiting if entity is None else case.state.queue.entities.get(entity.name)
         if before is None or ((other := job_of_pod_or_entity(case, before)) == job and case.ref == job):
             continue
+        if (
+            state.policy
+            and entity
+            and (whole := demand_of(state, entity))
+            and not empty.may_fit_demand(whole)
+        ):
+            continue  # it cannot start, so no nodes are reserved for it
         place = scheduling_order_key(case, before)
         if place < own_place or not (keeps_order and entity):
             rivals.append((place, _Rival(other, demand, place < own_place, entity)))
@@ -283,6 +317,8 @@ def _with_nodes_for_jobs_ahead(
     state, cluster_size = plan.trial.state, len(case.state.node_records)
     if remedy.kind != "addNodes" or remedy.for_job is None or len(remedy.subjects) > 1:
         return remedy
+    if any(each.entity and _has_claims_or_affinity(plan, each.entity) for each in ahead):
+        return remedy  # no count covers what they keep from a node
     new = next(state.nodes.facts(name) for name in state.node_records if name not in case.state.node_records)
     more = rivalry.new_nodes_needed(
         Counter(each.demand for each in ahead), new, cluster_size - remedy.for_job - 1

@@ -18,6 +18,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
+from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.outlook.competing_jobs import job_of_queried_object
 from ganger.why.trial.setbacks import is_termination_overdue
@@ -49,6 +50,17 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         return None
     if any(_have_preempted_the_job(case, pods) for pods in by_job.values()):
         return None
+    for job, pods in sorted(by_job.items()):
+        view = case.for_other_job(job).job
+        if len(view.bound) - len(pods) >= (needed_pod_count(view) or len(view.bound)) or len(
+            view.bound
+        ) == len(pods):
+            continue
+        if view.pods_need_each_other:  # the other Pods do no work without these
+            by_job[job] = list(view.bound)
+        elif view.pods_need_each_other is None:
+            rest = ("; all ", f"{len(view.bound)} Pods of ", job, " stop if they need each other")
+            remedy = replace(remedy, phrase=(*remedy.phrase, *rest))
     loses = (loss_if_stopped(case, job.subject, pods) for job, pods in sorted(by_job.items()))
     return replace(remedy, loses=tuple(loses))
 

@@ -116,7 +116,7 @@ def with_jobs_and_order_of_kueue(
             rows.append(replace(row, job=queues.job_of(each.key).subject))
         else:
             queue, is_stopped = cluster_queue_of(objects, each), any(workload_stop_reasons(objects, each))
-            named = replace(row, job=queues.job_of(each.key).subject, priority=each.priority)
+            named = replace(row, job=queues.job_of(each.key).subject, priority=each.priority or row.priority)
             lines.setdefault(queue.name if queue else "", []).append(
                 ((is_stopped, order.queue_sort_key(each)), named)
             )

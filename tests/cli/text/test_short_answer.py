@@ -182,8 +182,8 @@ def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(
     short = lines(*findings, **fields)
     assert len(short) <= 18
     assert max(map(len, short)) <= screen.width
-    wanted = [SAID.message, *(f"cause-{number}" for number in range(min(len(causes), 5)))]
-    assert all(each in " ".join(short[:12]) for each in wanted)
+    assert all(f"cause-{number}" in " ".join(short[:13]) for number in range(min(len(causes), 5)))
+    assert SAID.message in " ".join(short)
     left_out = len({each.change for each in remedies}) - " ".join(" ".join(short).split()).count("(tested)")
     assert ("nothing was found" in " ".join(short)) == (not remedies)
     assert (f"--level 2 shows {left_out} more change" in short[-1]) == bool(left_out)

@@ -120,7 +120,7 @@ def test_piped_output_wraps_at_100_columns_except_quoted_messages(ganger):
     out = ganger("why", "llm", "-f", f"{EXAMPLES}/clusters/native.json").out
     (quote,) = too_long(out, 100)
     assert quote.strip().startswith("pod group is unschedulable")
-    assert quote.endswith("for incoming preemptor")
+    assert quote.endswith("2 scheduled, 0 remaining")
 
 
 @pytest.mark.parametrize(

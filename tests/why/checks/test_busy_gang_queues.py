@@ -81,7 +81,7 @@ def test_raise_capability_remedy_lists_earlier_gangs_as_competitors():
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
     raised = proved_remedies(told)["raiseQuota"]
     assert (raised.after, raised.rivals) == ("10", ("Job/team/first",))
-    assert told.would_help[0].change == "wait for the end of Job old; it is 2nd in line"
+    assert told.would_help[0].change == "wait: Job first is ahead of it, and needs the same quota"
 
 
 def test_waiting_is_not_advised_behind_enqueued_gang_that_fits_no_node():

@@ -157,10 +157,10 @@ def test_half_created_jobs_sharing_resource_quota_are_in_deadlock(kind, sizes, h
 def test_borrowed_cpu_that_prevents_reclaim_is_named_with_quota_remedy():
     main = remedied_findings(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
     assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)
-    wait, raised, *_ = answer(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr", forks=100).would_help
+    wait, *others = answer(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr", forks=100).would_help
     assert wait.kind == "waitForJobs"
-    assert "from 8 to 16 cpu" in raised.change
-    assert (raised.proved, raised.level) == (True, 1)
+    raised = next(each for each in others if "from 8 to 16 cpu" in each.change)
+    assert (raised.proved, bool(raised.loses), raised.level) == (True, True, 2)
 
 
 @pytest.mark.parametrize("quota", ["100", "13"], ids=["with quota", "quota is in use too"])

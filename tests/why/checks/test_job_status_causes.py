@@ -131,6 +131,8 @@ def test_a_pod_beyond_its_grace_period_blocks_the_restart():
     assert found[0] == ("scheduling.memberStuck", "blocks")
     assert ("controller.restarts", "blocks") in found
     job["status"]["restarts"] = job["spec"]["failurePolicy"]["maxRestarts"]
+    assert "controller.restarts" in dict(codes(answer(objects, subject)))  # only its condition says otherwise
+    del job["spec"]["failurePolicy"]
     assert "controller.childFailed" in dict(codes(answer(objects, subject)))
 
 

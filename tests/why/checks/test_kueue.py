@@ -74,7 +74,7 @@ def test_unknown_queueing_strategy_gives_unknown_finding_and_no_prediction():
 def test_headline_names_queue_position_and_lack_of_quota():
     assert (
         answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary
-        == "it waits its turn, first in line; its queue lacks quota"
+        == "it waits its turn; its queue lacks quota"
     )
 
 
@@ -135,8 +135,8 @@ def test_the_jobs_ahead_are_those_that_kueue_would_admit_first():
     ):
         metadata = {"name": name, "namespace": "n02", "uid": name, "creationTimestamp": created}
         objects.append({**own, "metadata": metadata, "spec": own["spec"] | spec})
-    clauses = answer(objects, "Job/n02/train").findings[0].clauses
-    assert clauses[1] == "2 jobs are ahead of it: Workload urgent, Workload older"
+    wait = answer(objects, "Job/n02/train").would_help[0].change
+    assert wait == "wait: Workload urgent, Workload older are ahead of it, and need the same quota"
 
 
 @pytest.mark.parametrize("is_admitted", [False, True])
@@ -220,7 +220,7 @@ def test_the_amounts_name_their_resource_if_several_resources_lack():
     clauses = answer(cluster.objects, "Job/vision/j009").findings[0].clauses
     assert any(each.startswith("it needs 24 cpu") for each in clauses)
     amounts = [each for each in clauses if re.search("Cohort org shares|has borrowed|j001 uses", each)]
-    assert [each.count("nvidia.com/gpu") for each in amounts] == [1, 1, 1]
+    assert [each.count("nvidia.com/gpu") for each in amounts] == [1, 1, 2]
 
 
 def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
@@ -232,9 +232,10 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     has["nvidia.com/gpu"] = str(2 * int(has["nvidia.com/gpu"]))  # its rack has room once the user has ended
     user = pod("user-0", batch_job("user"))
     user["spec"] = spec_of({"nvidia.com/gpu": "1"}) | {"nodeName": node["metadata"]["name"]}
-    main = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train").findings[0]
+    told = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train")
+    main = told.findings[0]
     assert main.code == "queue.topology"
-    assert "1 job is ahead of it: Workload first" in main.text
+    assert "Workload first is ahead of it" in told.would_help[0].change
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
 
 
@@ -243,4 +244,4 @@ def test_finding_lists_the_selected_flavor_before_excluded_flavors():
     job = next(each for each in reversed(cluster.waiting) if each.pool == "l4")
     clauses = answer(cluster.objects, job.subject).findings[0].clauses
     assert clauses[0].startswith("in flavor l4, it needs")
-    assert any("flavor a100 is out" in each for each in clauses)
+    assert any("flavor a100 has example.com/pool=a100, but the Pods select l4" in each for each in clauses)

@@ -63,7 +63,10 @@ def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
     assert (told.cause.kind, told.agrees) == ("resources", True)
     tested = [each.change for each in told.would_help if each.proved]
-    assert (tested[0], tested[-1]) == ("lower minAvailable of Job train from 3 to 2", "add a node like n1")
+    assert (tested[0], tested[-1]) == (
+        "lower minAvailable of Job train from 3 to 2, if it can run with 2",
+        "add a node like n1",
+    )
 
 
 def test_short_quota_and_short_room_are_both_reported_quota_first():

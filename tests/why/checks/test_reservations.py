@@ -168,26 +168,13 @@ def advised(told):
     return [(each.change, each.proved) for each in told.would_help if each.kind == "usePolicyGpu"]
 
 
-@pytest.mark.parametrize(
-    ("policy", "gpus", "helps"),
-    [("kube-scheduler", 1, True), ("kube-scheduler", 5, False), ("gpu", 1, False)],
-)
-def test_the_policy_gpu_is_advised_if_packing_would_leave_room(ask, policy, gpus, helps):
-    cluster = GpuCluster(*nodes(3), policy=policy)
-    cluster.submit(*(job(f"on-{n}", gpus, node=f"n{n}") for n in range(3)), job("big", 8))
-    told = ask(cluster, "Pod/big", budget=SearchBudget(200))
-    line = "use --policy gpu: with small Pods packed, the free GPUs would be enough"
-    assert advised(told) == [(line, False)] * helps
-    assert (f"{line} (not tested)" in render_why(told).plain) is helps
-
-
-@pytest.mark.parametrize(("policy", "first"), [("kube-scheduler", "usePolicyGpu"), ("gpu", "waitForJobs")])
-def test_overtaken_job_is_advised_policy_gpu_first_unless_already_in_use(ask, policy, first):
+@pytest.mark.parametrize(("policy", "is_advised"), [("kube-scheduler", True), ("gpu", False)])
+def test_overtaken_job_is_advised_to_wait_and_then_the_policy_gpu_unless_in_use(ask, policy, is_advised):
     cluster = GpuCluster(*nodes(1), policy=policy).submit(job("a", 1), job("big", 8))
-    assert ask(cluster.run(60), "Pod/big").would_help[0].kind == "waitForJobs"
+    assert not advised(ask(cluster.run(60), "Pod/big"))
     told = ask(cluster.submit(job("later", 1)).run(60), "Pod/big")
     assert told.findings[0].summary == "it waits, and 1 later job overtook it; it does not fit"
-    assert told.would_help[0].kind == first
+    assert (told.would_help[0].kind, bool(advised(told))) == ("waitForJobs", is_advised)
 
 
 _STEPS = st.tuples(

@@ -135,7 +135,7 @@ def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
     assert told.findings[0].text == (
-        "it waits its turn, first in line; "
+        "it waits its turn; "
         "its Pod cannot use a node that has refused Pods: n1 is closed until 2026-01-01T00:01:00Z: "
         "its kubelet rejected Pods of 3 jobs (UnexpectedAdmissionError)"
     )
@@ -278,8 +278,9 @@ def test_no_tested_remedy_deletes_a_job_whose_pod_is_stuck(staged):
     stuck = next(each.key for each in cluster.objects.on_nodes() if each.node == "n1")
     cluster.world.server.delete_pod(stuck)
     told = ask(cluster.run(150).submit("red/train", 2))
-    assert proved(told)
-    assert not any(each.startswith("delete") for each in proved(told))
+    tested = [each.kind for each in told.would_help if each.proved or each.then_waits]
+    assert tested
+    assert "delete" not in tested
 
 
 @pytest.mark.parametrize(("seconds", "status"), [(300, "waits"), (1000, "blocks")])

@@ -11,7 +11,11 @@ from support.paths import DATA
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters" / "training" / "cases.json.gz").read_bytes()))
 TOLD = {
     "mpi-launcher-too-large": (1, "5 GiB ephemeral-storage", "lower replicas"),
-    "pytorch-too-large": (1, "from 5 to 3, and submit it again (tested)", "kubectl patch"),
+    "pytorch-too-large": (
+        1,
+        "from 5 to 3, and submit it again, if it can run with 3 (tested)",
+        "kubectl patch",
+    ),
     "tf-quota": (1, "kubectl annotate tfjob.kubeflow.org train retried-at=", "not tested"),
     "tf-services-refused": (0, "had the warning FailedCreateService", "Would help"),
     "volcano-quota": (1, "ResourceQuota team to 6 (tested)", "kubectl annotate"),

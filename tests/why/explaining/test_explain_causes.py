@@ -121,7 +121,8 @@ def one_is_leaving() -> MemoryLog:
     [
         pytest.param(
             lambda: MemoryLog(node("n1", cpu="5"), group("g", 3), *members(3, cpu="2")).decide(),
-            "2 of the 3 Pods it needs fit, g-2 does not: it requests 2 cpu, the best node has 1 free",
+            "2 of the 3 Pods it needs fit, g-2 does not: "
+            "it requests 2 cpu, and no node has that much left for it",
             id="an amount",
         ),
         pytest.param(
@@ -131,7 +132,7 @@ def one_is_leaving() -> MemoryLog:
         ),
         pytest.param(
             in_use,
-            "it requests 8 nvidia.com/gpu, the best node has 0 free",
+            "it requests 8 nvidia.com/gpu, the best node it may use has 0 free",
             id="the nodes that it may use",
         ),
         pytest.param(
@@ -143,7 +144,7 @@ def one_is_leaving() -> MemoryLog:
             two_reasons,
             "1 of the 2 Pods it needs fits, g-1 does not: "
             "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train; "
-            "it requests 1 cpu, the best node it may use has 0 free",
+            "it requests 1 cpu, and no node has that much left for it",
             id="no amount is lacking where another rule decides",
         ),
         pytest.param(
@@ -160,7 +161,7 @@ def one_is_leaving() -> MemoryLog:
         pytest.param(
             spread,
             "3 of the 4 Pods it needs fit, g-3 does not: the number of Pods with app=s may differ "
-            "by at most 1 between the values of zone; b has less than 1 cpu free",
+            "by at most 1 between the values of zone; b has less than 1 cpu left for it",
             id="spreading",
         ),
         pytest.param(

@@ -405,7 +405,7 @@ def test_fragmented_rack_is_reported_as_enough_in_sum_but_not_per_node() -> None
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
         "1 with enough cpu in sum, but not node by node "
-        "(best: a, 7 free, 7 needed), 1 node(s) were unschedulable; in rack b, b1 is cordoned"
+        "(best: a, 7 free, 7 needed), 1 whose nodes were unschedulable; in rack b, b1 is cordoned"
     )
 
 

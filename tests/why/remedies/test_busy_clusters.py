@@ -80,12 +80,14 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
 
 @pytest.mark.slow(one_in=8)
 @pytest.mark.parametrize("number", range(8))
-def test_default_why_output_shows_tested_remedy_within_line_limit(number, tmp_path, capsys, monkeypatch):
+def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
+    number, tmp_path, capsys, monkeypatch
+):
     cluster = BusyCluster(number, waiting=40)
     job, saved = cluster.waiting[-1], cluster.save(tmp_path / "busy.json")
     code, out, _ = Ganger(capsys, monkeypatch)("why", f"job/{job.name}", "-n", job.team, "-f", saved)
     assert code == 1
-    assert "(tested" in out
+    assert "(tested" in out or "Would help   wait: " in out
     assert len(out.splitlines()) <= MAX_ANSWER_LINES
 
 
@@ -133,8 +135,10 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
 def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
     assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"
-    strict, wait, more, *_ = told.would_help
-    assert strict.change.startswith("set queueingStrategy of ClusterQueue speech to StrictFIFO")
+    wait, more, *others = told.would_help
+    assert any(
+        each.change.startswith("set queueingStrategy of ClusterQueue speech to Strict") for each in others
+    )
     assert (wait.kind, wait.proved, more.proved) == ("waitForJobs", True, True)
     assert more.change.endswith("nvidia.com/gpu, and add 2 nodes like gpu-0")
 

@@ -103,7 +103,7 @@ def test_remedy_lowers_min_available_label_in_job_template(size, others, expecte
     workloads = [admitted(owner, size)] if queued else []
     told = answer([NODE, owner, *workloads, *own, *pods[size:]], "Job/team/train", forks=200)
     [lower] = (each for each in told.would_help if "lower" in each.change)
-    assert (lower.change, lower.proved) == (f"{expected}, and submit it again", True)
+    assert (lower.change, lower.proved) == (f"{expected}, and submit it again, if it can run with 2", True)
     assert not lower.commands, "the API server refuses to change the template of a Job that has Pods"
 
 

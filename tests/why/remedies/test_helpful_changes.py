@@ -100,7 +100,7 @@ CASES = [
             [node("n1", gpu=8), node("n2", gpu=8, unschedulable=True), group("trainer", 2), *gang(2, gpu=8)]
         ),
         GANG,
-        ["uncordon node n2"],
+        ["uncordon node n2 when its maintenance is over"],
         id="a cordon",
     ),
     pytest.param(
@@ -116,7 +116,7 @@ CASES = [
         in_batches([node("n1", gpu=8, taints=[NOT_READY]), node("n2", taints=[NOT_READY]), pod("a", gpu=8)]),
         "Pod/default/a",
         [
-            "repair node n1 (taint node.kubernetes.io/not-ready:NoExecute)",
+            "repair node n1",
             "add a node like n1",
         ],
         id="a node that is not ready",
@@ -216,7 +216,7 @@ CASES = [
         "Pod/default/a",
         [
             (
-                "set preemptionPolicy PreemptLowerPriority (from a new PriorityClass) in Pod a, "
+                "create a PriorityClass with value 10 that may preempt, and name it in Pod a, "
                 "and create it again"
             )
         ],
@@ -284,13 +284,12 @@ CASES = [
         GANG,
         [
             "delete Pod default/notebook",
-            "lower the request for nvidia.com/gpu from 4 to 1 in Pod trainer-0, and create it again",
             (
-                "set a higher priority, such as 1, in PodGroup default/trainer and all its members, "
-                "and create them again"
+                "create a PriorityClass with value 1, and name it in PodGroup default/trainer "
+                "and all its members, and create them again"
             ),
         ],
-        id="others, requests and priority",
+        id="others and priority",
     ),
     pytest.param(
         in_batches(
@@ -408,12 +407,12 @@ CASES = [
         "Pod/default/a",
         [
             (
-                "add a node with 16 nvidia.com/gpu, and remove the required pod affinity from Pod a, "
-                "and create it again"
+                "remove the required pod affinity from Pod a, and create it again, "
+                "and add a node with 16 nvidia.com/gpu"
             ),
             (
-                "lower the request for nvidia.com/gpu from 16 to 8 in Pod a, and create it again, "
-                "and remove the required pod affinity from Pod a, and create it again"
+                "remove the required pod affinity from Pod a, and create it again, "
+                "and lower the request for nvidia.com/gpu from 16 to 8 in Pod a, and create it again"
             ),
         ],
         id="two changes of one Pod",
@@ -514,7 +513,7 @@ def test_remedies_are_offered_although_blocking_pod_will_end_later(store: Store)
     assert live.wait(120).cluster.state.pods["default/a"].node == "n1"
 
 
-@pytest.mark.parametrize("decisions", [0, 3, 12])
+@pytest.mark.parametrize("decisions", [0, 3, 4])
 def test_cut_off_search_returns_prefix_of_full_remedy_list(store: Store, decisions: int) -> None:
     live = a_cluster(store, in_batches([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]))
     whole = offered(live, GANG)

@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
-from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
+from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.remedy_kinds import Fix, Harm, RemedyKind
 from ganger.whatif.apply_manifests import apply_to_fork
@@ -225,28 +225,30 @@ def remedy(kind, *lost, proved=True, **fields):
     return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses), **fields)
 
 
-def ranked(remedies, code="creation.limitRange", fitting=frozenset()):
+def ranked(remedies, code="creation.limitRange", needs_repair=False):
     finding = Finding(code=code, status=Effect.BLOCKS, summary=(), clauses=(), remedies=tuple(remedies))
-    return ranked_remedies([finding], fitting)
+    return ranked_remedies([finding], needs_repair=needs_repair)
 
 
 def test_remedies_are_ordered_by_harm():
     ordered = [
         remedy(Fix.DELETE, (8, 8, 900), stops_no_work=True),
         remedy(Fix.CORRECT_VALUE),
-        remedy(Fix.USE_POLICY_GPU, proved=False, stops_overtaking=True),
         remedy(Fix.WAIT_FOR_JOBS),
-        remedy(Fix.RAISE_QUOTA, (8, 1, 900), is_exact_repair=True),
         remedy(Fix.UNCORDON),
+        remedy(Fix.FIX_IMAGE, proved=False),
+        remedy(Fix.RAISE_QUOTA),
         remedy(RemedyKind.combined([Fix.UNCORDON, Fix.ADD_NODES])),
-        remedy(Fix.ADD_NODES, proved=False),
         remedy(Fix.USE_QUEUE),
         remedy(Fix.LOWER_MINIMUM),
         remedy(Fix.LOWER_REQUEST),
+        remedy(Fix.USE_POLICY_GPU, proved=False),
         remedy(Fix.RESUBMIT, proved=False),
         remedy(Fix.DELETE_POLICY),
-        remedy(Fix.RAISE_QUOTA, (4, 4, 900)),
-        remedy(Fix.RAISE_PRIORITY, (1, 1, 0)),
+        remedy(Fix.RAISE_QUOTA, (8, 1, 900), is_exact_repair=True, is_detail=True),
+        remedy(Fix.TOLERATE, misplaces=True, is_detail=True),
+        remedy(Fix.RAISE_PRIORITY, (1, 1, 0), is_detail=True),
+        remedy(Fix.RAISE_QUOTA, (4, 4, 900), is_detail=True),
         remedy(Fix.DELETE, (4, 4, 10), is_detail=True),
         remedy(Fix.DELETE, (8, 1, 0), is_detail=True),
     ]
@@ -271,7 +273,14 @@ def test_default_answer_hides_futile_and_inferior_remedies():
     nodes, smaller, rival = remedy(Fix.ADD_NODES), remedy(Fix.LOWER_REQUEST), ("Job/a/rival",)
     not_enough, in_vain = remedy(Fix.UNCORDON, remains=("x",)), remedy(Fix.DELETE, (1, 1, 0), rivals=rival)
     assert shown(smaller, not_enough, in_vain, nodes) == ["addNodes"]
-    assert shown(nodes, smaller, fitting=SHRINKING_KINDS) == ["lowerRequest", "addNodes"]
+    half, less = (remedy(Fix.LOWER_MINIMUM, before="8", after=each) for each in "43")
+    assert shown(nodes, half, needs_repair=True) == ["lowerMinimum", "addNodes"]
+    assert shown(less, nodes, needs_repair=True) == ["addNodes"]
+    assert shown(less, needs_repair=True) == ["lowerMinimum"]
+    assert shown(nodes, remedy(Fix.DROP_PLACEMENT), remedy(Fix.WAIT_FOR_JOBS)) == [
+        "waitForJobs",
+        "dropConstraint",
+    ]
     assert shown(not_enough, in_vain) == ["uncordon"]
     assert shown(nodes, remedy(Fix.DELETE, (1, 1, 0), rivals=rival, stops_no_work=True)) == [
         "delete",

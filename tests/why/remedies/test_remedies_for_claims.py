@@ -140,7 +140,10 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "the volume of one member never comes": (
         [host("a1", unschedulable=True), volume_claim("x", "never"), *disk("y")],
         gang("y", "x"),
-        ["uncordon node a1, and lower", "add a node like a1 (zone a), and lower"],
+        [
+            "uncordon node a1 when its maintenance is over, and lower",
+            "add a node like a1 (zone a), and lower",
+        ],
     ),
     "the device is never ready": (
         [node("n1", unschedulable=True), pool([device("d", **SLOW_DEVICE)])],

@@ -43,6 +43,7 @@ class ReplicaSetReader(JobReader):
     )
     controller = "replicaset-controller"
     replaces_succeeded = True
+    replaces_deleted_pods = True
     is_service = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:

@@ -48,7 +48,7 @@ class JobKindReader(JobReader):
     """
 
     def __init__(self, declaration: JobKind, *, is_of_user: bool = False) -> None:
-        self.is_of_user = is_of_user
+        self.is_of_user, self.replaces_deleted_pods = is_of_user, not is_of_user
         self.declaration, spec, kind = declaration, declaration.spec, declaration.declared_kind
         self.controller, self.name_label = spec.operator or UNKNOWN_CONTROLLER, spec.name_label or ""
         self.managers, self.retries_on_change = spec.managers, spec.retries_on_change

@@ -121,7 +121,7 @@ class JobSetReader(JobReader):
             if runs
             else None,
             order=_creation_order(ManifestSection(manifest), replicated),
-            restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
+            restarts=spec.at("failurePolicy").number("maxRestarts", 0) > 0,
             makes={"Job.batch": begun},
             unchecked=tuple(unchecked),
         )

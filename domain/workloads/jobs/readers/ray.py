@@ -207,6 +207,7 @@ class RayClusterReader(JobReader):
     is_managed_by_kueue = True
     replaces_succeeded = True
     ends = False
+    replaces_deleted_pods = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = name_spec_and_status(manifest)

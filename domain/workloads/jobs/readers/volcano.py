@@ -45,6 +45,7 @@ class VolcanoJobReader(JobReader):
     makes_first = "PodGroup"
     routine_warning = re.compile("PodGroupPending ")
     ends = True
+    replaces_deleted_pods = True
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)

@@ -111,7 +111,7 @@ def _current_pod_sets(
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
     if stored is None and len(roles) > MAX_POD_SETS:
-        raise ValueError(f"spec: it needs {len(roles)} PodSets, and a Workload has at most {MAX_POD_SETS}")
+        stops.append(QueueStop("keptOut", top.ref.kind, top.ref.key, "podSets", str(len(roles))))
     before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}
     sets = {pods.name: pods for pods in workload.pod_sets}
     for role in roles:

@@ -22,9 +22,10 @@ def flavors_by_pod_set(queued: QueuedWorkload) -> dict[str, list[str]]:
         return {name: sorted(set(each.values())) for name, each in admission.flavors.items()}
     return {
         pods.name: [
-            _best_candidate_flavor(queued, pods.name, group)
+            flavor
             for group in groups
             if group.flavors and not pods.requests.keys().isdisjoint(group.resources)
+            if (flavor := _best_candidate_flavor(queued, pods, group))
         ]
         for pods in queued.workload.pod_sets
     }
@@ -46,10 +47,15 @@ def admission_affects_placement(queued: QueuedWorkload) -> bool:
     return bool(is_partial or tolerates or queued.admission.victims or node_restricting_flavors(queued))
 
 
-def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
-    tried = (
-        each for each in queued.admission.grades if each.pod_set == pod_set and each.flavor in group.flavors
-    )
+def _best_candidate_flavor(queued: QueuedWorkload, pods: KueuePodSet, group: ResourceGroup) -> str:
+    """Return the flavor that the pod set is likeliest to get; empty if its selector contradicts all."""
+    labels = {name: each.node_labels for name in group.flavors if (each := queued.objects.flavors.get(name))}
+    suited = [
+        name
+        for name in group.flavors
+        if all(labels.get(name, {}).get(key, value) == value for key, value in pods.node_selector.items())
+    ]
+    tried = (each for each in queued.admission.grades if each.pod_set == pods.name and each.flavor in suited)
 
     def flavor_sort_key(each: FlavorGrade) -> tuple[bool, ...]:
         """Sort first the flavors that fit if their quota is unused, then the one that Kueue chose."""
@@ -57,7 +63,7 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
         return not each.fits_if_quota_is_unused, not is_given, each.out is not None
 
     best = min(tried, key=flavor_sort_key, default=None)
-    return group.flavors[0] if best is None else best.flavor
+    return next(iter(suited), "") if best is None else best.flavor
 
 
 def flavor_additions_by_pod_set(queued: QueuedWorkload) -> dict[str, QueueAdditions]:

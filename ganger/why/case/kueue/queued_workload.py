@@ -302,7 +302,16 @@ class QueuedWorkload:
                     return tried
         return []
 
+    @property
+    def lacks_quota(self) -> bool:
+        """Whether the Workload would get no quota even if it were first in its queue."""
+        admission = self.admission
+        return admission.outcome == "waits" and bool(self.failed_flavor_attempts or admission.no_topology)
+
     # Other Workloads
+
+    def for_other_workload(self, workload: KueueWorkload) -> "QueuedWorkload":
+        return QueuedWorkload(self.case, self.queues, workload, ())
 
     @cached_property
     def waiting_siblings(self) -> list[KueueWorkload]:

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.why.case.case import Case
@@ -32,11 +33,16 @@ def with_quota_user_advice(
     """
     if not should_examine_other_jobs(case):
         return finding
-    ending_jobs = sorted(
-        (job for job in jobs if job_will_end(case, job)),
-        key=lambda job: deadline_sort_key(case.state, case.for_other_job(job).job.pods),
-    )
-    if awaited := minimal_subset(ending_jobs, is_enough):
+    pods = {job: case.for_other_job(job).job.pods for job in jobs if job_will_end(case, job)}
+    ends = {job: deadline_sort_key(case.state, each) for job, each in pods.items()}
+    gpus = {
+        job: sum(count_gpu_devices(pod.spec.shape.requests) for pod in each) for job, each in pods.items()
+    }
+    orders = (sorted(pods, key=lambda job: (ends[job], sign * gpus[job])) for sign in (-1, 1))
+    if choices := list(filter(None, (minimal_subset(each, is_enough) for each in orders))):
+        awaited = min(
+            choices, key=lambda some: (max(map(ends.__getitem__, some)), sum(map(gpus.__getitem__, some)))
+        )
         return replace(finding, remedies=(wait_for_jobs_remedy(case, awaited), *finding.remedies))
     views = (case.for_other_job(job).job for job in jobs if job_exists(case, job))
     lasting = [each.ref for each in views if not all(pod_will_end(case, pod) for pod in each.bound)]

@@ -8,15 +8,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import numpy as np
 
-from ganger.domain.findings.harm import SHRINKING_KINDS
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
-from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -25,17 +24,16 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import needed_pod_count
+from ganger.why.explaining.misfits.closed_nodes import describe_closed_nodes, domains_needing_closed_nodes
+from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
+from ganger.why.explaining.misfits.why_none_fits import describe_oversized_request
 from ganger.why.explaining.topology_domains import domain_noun
 
 
 class FreeRoom:
-    """The free capacity of each node, as a scratch copy that can change without touching the State.
+    """The free capacity of each node, as a scratch copy that can change without touching the State."""
 
-    With `on_all_nodes`, no taint or selector counts.
-    """
-
-    def __init__(self, state: State, *, is_empty: bool = False, on_all_nodes: bool = False) -> None:
-        self._on_all_nodes = on_all_nodes
+    def __init__(self, state: State, *, is_empty: bool = False) -> None:
         self._nodes = state.nodes
         self._usage = state.nodes.usage_for_cycle()
         self._is_empty = is_empty
@@ -100,7 +98,7 @@ class FreeRoom:
             resources = (
                 (self._free_per_node(name), int(amount)) for name, amount in asked if only in (None, name)
             )
-            allowed = node_eligibility(self._usage, shape).allowed | self._on_all_nodes
+            allowed = node_eligibility(self._usage, shape).allowed
             yield count_pods_that_fit_per_node(resources, np.where(allowed, count, 0)), count
 
     def _free_per_node(self, resource: str) -> AmountArray:
@@ -137,7 +135,7 @@ def exceeds_empty_nodes(job: JobView, state: State, pods: Sequence[Pod], group: 
         or job.pods_need_each_other is None
     ):
         return _too_few_fit_on_empty_nodes(state, pods, 1, ()) or bool(
-            describe_oversized_group(state, pods, group)
+            _describe_oversized_group(state, pods, group)
         )
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
     key = group.topology_key
@@ -150,7 +148,7 @@ def exceeds_empty_nodes(job: JobView, state: State, pods: Sequence[Pod], group: 
     return _too_few_fit_on_empty_nodes(state, pods, max(state.count_missing_pods(group), 1), bound, key)
 
 
-def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
+def _describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
     """Describe a group in the gang's tree that is too large for any topology domain; empty if none is."""
     root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or state.has_claims(pods):
@@ -178,37 +176,41 @@ def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | N
     return describe_obstacle(state.forest.tree(root))
 
 
-def remedy_kinds_for_oversized_job(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
-    """Return the remedy kinds that shrink a job which is too large for a node or the cluster; else none.
-
-    Ignores selectors, taints, topology and resources that no node has: these are separate faults.
-    """
-    # No count covers devices.
-    if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in pods):
-        own = {pod.key for pod in job.pods}
-        others = (pod for pod in state.bound_pods() if pod.key not in own)
-        return (
-            frozenset()
-            if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in others)
-            else SHRINKING_KINDS
-        )
-    totals, room = (
-        state.nodes.allocatable_and_used_totals(),
-        FreeRoom(state, is_empty=True, on_all_nodes=True),
-    )
-    shapes = {pod.spec.shape: pod for pod in pods}
-    if not pods or not all(totals.get(name) for shape in shapes for name, amount in shape.requests if amount):
-        return frozenset()
-    if not all(room.count_fitting_pods([pod]) for pod in shapes.values()):
-        return SHRINKING_KINDS
-    entity = state.entity_of(pods[0])
-    demand = None if entity is None else demand_of(state, entity)
-    if room.count_fitting_pods([*job.bound, *pods]) >= len(job.bound) + (
-        len(pods) if demand is None else demand.needed
+def with_lasting_cause_first(
+    state: State, pods: Sequence[Pod], group: Group | None, clauses: tuple[Phrase, ...], now: int
+) -> tuple[Phrase, ...]:
+    """Lead with why the Pods do not fit on empty nodes. The `clauses` of an attempt say what is short now."""
+    if too_large := _describe_oversized_group(state, pods, group):
+        return too_large, *clauses
+    if not pods or (nodes := suitability_for_pod(state, pods[0], now)) is None:
+        return clauses
+    shape = pods[0].spec.shape
+    if (
+        group
+        and group.kind == POD_GROUP
+        and not state.has_bound_pods(group)
+        and len(_count_by_shape(pods)) == 1
     ):
-        return frozenset()
-    # Running Pods retain their requests.
-    return SHRINKING_KINDS - {"lowerRequest"} if job.bound else SHRINKING_KINDS
+        most, needed = (
+            FreeRoom(state, is_empty=True).count_fitting_pods(pods),
+            min(group.min_count, len(pods)),
+        )
+        asked = min(shape.requests, key=lambda each: gpus_first_key(each[0]), default=None)
+        if asked and FreeRoom(state).count_fitting_pods(pods) < most < needed:
+            each = f"{format_amount(*asked)} {asked[0]}"
+            too_few = (
+                f"it needs {needed} Pods with {each} each; even empty, its nodes have room for only {most}"
+            )
+            closed = domains_needing_closed_nodes(nodes.room_around_closed_nodes(None), needed)
+            return (too_few,), *(describe_closed_nodes(closed[0], None, shape.tolerations) if closed else ())
+    oversized = list(
+        filter(None, (describe_oversized_request(nodes, name, int(n)) for name, n in shape.requests))
+    )
+    is_said = any(text in each for text in oversized for each in clauses)
+    is_said |= any(
+        each.is_closed for each in nodes.room_around_closed_nodes(None)
+    )  # that node is large enough
+    return tuple((text,) for text in oversized) if oversized and not is_said else clauses
 
 
 def fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:

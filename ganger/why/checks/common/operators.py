@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
@@ -202,7 +202,11 @@ def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
         )
     if ends:
         return _build_diagnosis(ref, "crashes", "read the log of ", kubectl_logs_command(ref))
-    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
+    found = _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
+    why = next((each.waits for each in failing_containers(case, pod) if each.waits), "")
+    if (placement := case.for_other_job(ref).placement) is not None and placement.cause is not None:
+        why = f"it is not scheduled: {Audience.for_tenant(ref.namespace).render(placement.cause.clauses[0])}"
+    return found._replace(clauses=[(*found.clauses[0], Private(ref, f": {why}", ""))]) if why else found
 
 
 def _diagnose_podless_operator(case: Case, installation: _Installation) -> _Diagnosis:

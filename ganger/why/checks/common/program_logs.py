@@ -15,6 +15,8 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload_manifest
 from ganger.why.checks.common.job_parts import metadata_of
@@ -79,6 +81,8 @@ def scheduler_component(name: str) -> ClusterComponent:
 
 def read_stage_logs_remedy(case: Case, finding: Finding, before: str = "", after: str = "") -> Remedy:
     """Return a remedy to read the responsible component's log, or to check it if it may not be running."""
+    if is_reason_forbidden(case, finding.stage):
+        return Remedy(kind=Fix.NEXT_STEP, phrase=(ASK_A_SERVER,))
     program = component_for_stage(case, finding.stage)
     pod = _find_program_pod(case, program)
     runs = (finding.said and finding.said.message) or (
@@ -87,12 +91,34 @@ def read_stage_logs_remedy(case: Case, finding: Finding, before: str = "", after
     return (read_program_log_remedy if runs else check_program_runs_remedy)(case, program, before, after)
 
 
+def is_reason_forbidden(case: Case, stage: Stage) -> bool:
+    """Whether the user lacks the right to read the object in which the program of `stage` says why."""
+    forbidden, parts = forbidden_resources(case.state), case.job.parts
+    if stage is Stage.QUEUE:
+        return component_for_stage(case, stage) is KUEUE and KUEUE_WORKLOAD.kind.resource in forbidden
+    return stage is Stage.CONTROLLER and bool(forbidden and parts) and parts[0].manifest is None
+
+
 def check_program_runs_remedy(
     case: Case, program: ClusterComponent, before: str = "", after: str = ""
 ) -> Remedy:
     """Return a remedy to check that a component runs. `before` and `after` are added around the text."""
+    if _works_for_other_jobs(case, program):
+        return read_program_log_remedy(case, program, before, after)
     check = f"{before}check that {program.name} runs"
     return _program_log_remedy(case, program, f"{check}, and read its log{after}", f"{check}{after}")
+
+
+def _works_for_other_jobs(case: Case, program: ClusterComponent) -> bool:
+    """Whether `program` is the job's controller, and has made Pods for such jobs since this one stalled."""
+    if program != component_for_stage(case, Stage.CONTROLLER) or not (
+        waited := time_without_progress_us(case)
+    ):
+        return False
+    later = (
+        pod for pod in case.state.pods.values() if pod.created_us > case.now - waited + _STALL_THRESHOLD_US
+    )
+    return any(case.job_of(pod).kind == case.ref.kind for pod in later)
 
 
 def read_program_log_remedy(

@@ -22,8 +22,10 @@ from ganger.why.checks.common.job_parts import (
     set_field_remedy,
     unfinished_job_objects,
 )
+from ganger.why.checks.common.node_health import describe_stuck_pods, stuck_pod_remedies
 from ganger.why.checks.common.operators import with_operator_diagnosis
 from ganger.why.checks.common.program_logs import check_program_runs_remedy, component_for_stage
+from ganger.why.trial.setbacks import is_termination_overdue
 
 if TYPE_CHECKING:
     from ganger.why.case.cron_schedules import CronRuns
@@ -49,7 +51,7 @@ class MissedRunsCheck(Check):
     """
 
     codes = (
-        "controller.missedRuns",
+        Code.CONTROLLER_MISSED_RUNS,
         Code.CONTROLLER_NEVER_DUE,
         Code.CONTROLLER_SCHEDULE_UNKNOWN,
         Code.CONTROLLER_SUSPENDED,
@@ -90,6 +92,17 @@ def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -
         return _zero_deadline_finding(top, summary)
     if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
         finding = _forbid_concurrency_finding(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+        state = case.state
+        if stuck := [pod for pod in case.job.bound if is_termination_overdue(state, pod, case.now)]:
+            hangs = ("that Job hangs in Terminating: ", *describe_stuck_pods(state, stuck))
+            remedies = (*stuck_pod_remedies(state, stuck), finding.remedies[-1])
+            return replace(
+                finding,
+                status=Effect.BLOCKS,
+                clauses=(*finding.clauses, hangs),
+                remedies=remedies,
+                results_from=(),
+            )
         # Later stages explain why its Pods wait, and the Pods of overlapping runs would wait, too.
         return replace(finding, remedies=()) if case.job.pending else finding
     for said in case.kube_events_about(top.uid):
@@ -100,7 +113,7 @@ def _diagnose_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -
 
 def _missed_runs_finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
     return Finding(
-        code="controller.missedRuns",
+        code=Code.CONTROLLER_MISSED_RUNS,
         status=Effect.BLOCKS,
         summary=(summary,),
         clauses=(clause,),

@@ -80,7 +80,9 @@ def _restarting_finding(case: Case, part: JobPart) -> Finding:
     clauses: list[Phrase] = [
         ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
     ]
-    remedies: tuple[Remedy, ...] = ()
+    remedies: tuple[Remedy, ...] = (
+        Remedy(kind=Fix.WAIT, phrase=("wait until its controller has restarted it",)),
+    )
     refs = [Ref.parse(pod.subject) for pod in leaving]
     stuck = [pod for pod in leaving if is_termination_overdue(case.state, pod, case.now)]
     if leaving:
@@ -170,7 +172,7 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
         ),
         said=quote,
         remedies=(Remedy(kind=Fix.RESUBMIT, phrase=(remedy,)),),
-        results_from=(Stage.STARTUP,) if quote else (),
+        results_from=(Stage.STARTUP, Code.CONTROLLER_MISSED_RUNS) if quote else (),
     )
 
 

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
+from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check
@@ -35,8 +35,10 @@ from ganger.why.checks.common.program_logs import (
     KUEUE,
     check_program_runs_remedy,
     component_for_stage,
+    is_reason_forbidden,
     read_program_log_remedy,
     remedy_prefix_unless_stalled,
+    time_without_progress_us,
 )
 
 
@@ -104,10 +106,18 @@ class PodsNotCreatedCheck(Check):
                 remedies=(heed,),
             )
             return
-        if _terminating_pod_count(case) >= missing:
-            summary = (
-                f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'is', 'are')} terminating",
+        if leaving := [(Ref.parse(pod.subject),) for pod in job.pods if pod.deletion and not pod.terminal]:
+            names = join_first_few(leaving)
+            are = f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'is', 'are')} terminating"
+            yield Finding(
+                code=Code.CONTROLLER_PODS_NOT_MADE,
+                status=Effect.WAITS,
+                summary=(are,) if len(leaving) >= missing else summary,
+                clauses=(not_made, ("it may wait for the end of ", *names)),
+                said=warning,
+                remedies=(Remedy(kind=Fix.WAIT, phrase=("wait until the kubelet has stopped ", *names)),),
             )
+            return
         why: list[Phrase] = (
             [(delay,)] if delay else _controller_progress_clauses(case, top.reader.makes_first)
         )
@@ -143,15 +153,9 @@ def _controller_progress_clauses(case: Case, group: str) -> list[Phrase]:
     return []
 
 
-def _terminating_pod_count(case: Case) -> int:
-    return sum(pod.deletion is not None and not pod.terminal for pod in case.job.pods)
-
-
 def _normal_delay_reasons(case: Case) -> Iterator[str]:
     """Yield the reasons for which a healthy controller delays the creation of Pods."""
     job = case.job
-    if leaving := _terminating_pod_count(case):
-        yield f"it may wait for the end of {count_noun(leaving, 'terminating Pod')}"
     for _, facts in unfinished_job_objects(case):
         if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
             yield facts.order.rule
@@ -170,11 +174,27 @@ def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
         remedies = (read_program_log_remedy(case, KUEUE, remedy_prefix_unless_stalled(case), refusal),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
-    elif KUEUE_WORKLOAD.kind.resource in forbidden_resources(case.state):
+    elif is_reason_forbidden(case, Stage.QUEUE):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
     elif case.has_read_kind(KUEUE_WORKLOAD):
         clauses = [waits, ("Kueue has created no Workload for it",)]
         remedies = (check_program_runs_remedy(case, KUEUE, remedy_prefix_unless_stalled(case)),)
+        places = {key.partition("/")[0] for key in case.state.read_objects.get(KUEUE_WORKLOAD.name, ())}
+        if places and case.ref.namespace not in places and time_without_progress_us(case):
+            clauses.append(
+                ("it has Workloads only in other namespaces, so it may not manage this namespace",)
+            )
+            compare = (
+                f"compare the labels of Namespace {case.ref.namespace} with managedJobsNamespaceSelector"
+            )
+            look = kubectl("get", "namespace", case.ref.namespace, "--show-labels")
+            remedies = (
+                Remedy(
+                    kind=Fix.CHECK_CONTROLLER,
+                    phrase=(f"{compare} in Kueue's Configuration",),
+                    commands=(look,),
+                ),
+            )
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [

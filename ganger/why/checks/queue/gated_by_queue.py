@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
 from ganger.domain.workloads.gang_systems.missing_quota import (
@@ -20,6 +20,7 @@ from ganger.why.case.kueue.stored import stored_workload_manifest
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.program_logs import is_reason_forbidden
 from ganger.why.checks.queue.gang_queue_verdicts import (
     borrowing_queue_clauses,
     is_blocked_by_gang_queue,
@@ -93,6 +94,8 @@ def _gated_by_queue_finding(case: Case, unit: SchedulingUnit, system: GangSystem
         )
         return replace(found, clauses=(*found.clauses, *borrowing_queue_clauses(case)))
     why = f"it goes on when {system.lets_go}" if _last_refusal_message(unit) else f"{name} has not said why"
+    if is_reason_forbidden(case, Stage.QUEUE):
+        why = f"{name} gives its reason in a Workload, which you may not list"
     if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(

@@ -1,20 +1,17 @@
 """Pods that were tried and refused: no node has room, the attempt failed, or victims have to end first."""
 
-from bisect import bisect_left, insort
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import Contention, find_contested_resource, pod_start_time
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
-from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.domain.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
@@ -22,8 +19,8 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import (
-    describe_oversized_group,
     exceeds_empty_nodes,
+    with_lasting_cause_first,
 )
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
@@ -98,15 +95,14 @@ class PodsDoNotFitCheck(Check):
             lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
+        if never := exceeds_empty_nodes(case.job, case.state, unit.pods, unit.group):
+            clauses = with_lasting_cause_first(case.state, unit.pods, unit.group, clauses, case.now)
         if (
             (system := unit.reported.gang_system) is not None
             and not system.schedules
             and unit.reported.admitted
         ):
             clauses = (*clauses, (f"{system.system} has admitted it{_describe_flavor_selectors(case)}",))
-        never = exceeds_empty_nodes(case.job, case.state, unit.pods, unit.group)
-        if never and (too_large := describe_oversized_group(case.state, unit.pods, unit.group)):
-            clauses = (too_large, *clauses)
         finding = Finding(
             code=code,
             status=status,
@@ -118,9 +114,7 @@ class PodsDoNotFitCheck(Check):
             never=never and status is Effect.BLOCKS,
         )
         if finding.is_contention:
-            finding = replace(
-                finding, remedies=(*_use_gpu_policy_remedies(unit), *_fractional_gpu_remedies(unit))
-            )
+            finding = replace(finding, remedies=tuple(_fractional_gpu_remedies(unit)))
         finding = _with_uncreated_followers_clause(unit, finding)
         yield with_cause_objects_and_resource(
             _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
@@ -260,39 +254,3 @@ def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusivePlacement, 
 # Whether the policy `gpu` would have left room for a job that ganger refuses under `kube-scheduler`.
 #
 # It is about the past, so no copy of the cluster can test it.
-
-
-def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """Yield the remedy `--policy gpu` if bin-packing the running Pods would have left enough GPUs."""
-    state, entity, cause = unit.state, unit.entity, unit.analysis.cause
-    if state.policy is not None or not unit.is_scheduled_by_ganger or not unit.level or entity is None:
-        return
-    if cause is None or cause.kind is not CauseKind.RESOURCES or cause.topology_key is not None:
-        return
-    if state.has_claims(unit.pods) or (contention := find_contested_resource(state, entity)) is None:
-        return
-    if is_gpu(contention.resource) and _fits_if_packed(unit, contention):
-        why = "with small Pods packed, the free GPUs would be enough"
-        yield Remedy(kind=Fix.USE_POLICY_GPU, phrase=(f"use --policy gpu: {why}",))
-
-
-def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
-    """Return True if `unit` lacks GPUs now, but not if each Pod had gone to the fullest node."""
-    state, resource, group = unit.state, contention.resource, unit.group
-    if group is not None and (group.kind != POD_GROUP or group.parent is not None):
-        return False
-    needed = 1 if group is None else max(state.count_missing_pods(group), 1)
-    request = max(pod.spec.shape.requested(resource) for pod in unit.pods)
-    sizes = {node: int(state.nodes.facts(node).allocatable.get(resource, 0)) for node in contention.nodes}
-    now = [max(size - state.nodes.used(node).get(resource, 0), 0) for node, size in sizes.items()]
-    if sum(each // request for each in now) >= needed or sum(now) < request * needed:
-        return False
-    free = sorted(sizes.values())
-    for pod in sorted(
-        (pod for pod in state.pods.values() if pod.node in sizes and not pod.terminal), key=pod_start_time
-    ):
-        if taken := pod.spec.shape.requested(resource):
-            if (index := bisect_left(free, taken)) == len(free):
-                return False
-            insort(free, free.pop(index) - taken)
-    return sum(each // request for each in free) >= needed

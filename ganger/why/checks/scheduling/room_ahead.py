@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, unmodelled_factors_clause
 from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
 from ganger.advising.unread_objects import find_unread_nodes
-from ganger.domain.describing.figures import FITS_NOW
+from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
@@ -20,8 +20,9 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import exceeds_empty_nodes
+from ganger.why.checks.common.free_room import exceeds_empty_nodes, with_lasting_cause_first
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses, with_cause_objects_and_resource
+from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision
 from ganger.why.trial.unknown_room import describe_total_shortage, unknown_room_reason
@@ -137,11 +138,20 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
             if plan.is_led
             else _describe_how_many_pods_fit(opinion)
         )
-        finding = _build_room_finding(
-            status, summary, *refusal_cause_clauses(analysis), *_flavor_restriction_clauses(case)
-        )
-        never = exceeds_empty_nodes(case.job, before, plan.pods, before.group_of(plan.entity.name))
-        yield with_cause_objects_and_resource(replace(finding, never=never), analysis)
+        group, clauses = before.group_of(plan.entity.name), refusal_cause_clauses(analysis)
+        if never := exceeds_empty_nodes(case.job, before, plan.pods, group):
+            clauses = with_lasting_cause_first(before, plan.pods, group, clauses, case.now)
+        if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
+            summary += f" in flavor {flavors}"
+            clauses = (*clauses[:1], (f"only the nodes of its flavor count: {flavors}",), *clauses[1:])
+        yield _with_cause(replace(_build_room_finding(status, summary, *clauses), never=never), analysis)
+
+
+def _with_cause(finding: Finding, analysis: Analysis) -> Finding:
+    """Add the cause's objects. A taint or selector that also rules out each flavor is not said twice."""
+    finding = with_cause_objects_and_resource(finding, analysis)
+    is_of_flavor = analysis.cause and analysis.cause.kind in (CauseKind.TAINTS, CauseKind.AFFINITY)
+    return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if is_of_flavor else finding
 
 
 def _does_admission_affect_fit(case: Case) -> bool:
@@ -152,12 +162,12 @@ def _does_admission_affect_fit(case: Case) -> bool:
     return admission_affects_placement(queued)
 
 
-def _flavor_restriction_clauses(case: Case) -> Iterator[Phrase]:
-    if (queued := queued_workload(case)) is not None:
-        from ganger.why.case.kueue.placing import node_restricting_flavors
+def _restricting_flavors(case: Case) -> str:
+    if (queued := queued_workload(case)) is None:
+        return ""
+    from ganger.why.case.kueue.placing import node_restricting_flavors
 
-        if names := node_restricting_flavors(queued):
-            yield (f"only the nodes of its flavor count: {', '.join(names)}",)
+    return " and ".join(node_restricting_flavors(queued))
 
 
 def _room_if_admitted_findings(
@@ -198,7 +208,7 @@ def _room_if_admitted_findings(
         tried = [opinion.before.pods[key] for key in opinion.decision.pods]
         finding = replace(finding, never=exceeds_empty_nodes(case.job, opinion.before, tried, group))
         yield replace(
-            with_cause_objects_and_resource(finding, unit.dry_run.refusal_analysis),
+            _with_cause(finding, unit.dry_run.refusal_analysis),
             agrees=unit.dry_run.agrees_with_scheduler or None,
         )
 

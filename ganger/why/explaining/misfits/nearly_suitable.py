@@ -15,6 +15,7 @@ from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoide
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.phrase import Phrase, RefList
+from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
@@ -129,7 +130,24 @@ class NodeSuitability:
             return int((empty - free)[alone & own if is_one_each else alone].sum())
         if reason.filter == NodeAffinityPlugin.name and empty[~own].any():
             return 0
+        if reason.filter != NodeUnschedulable.name:
+            free = free * ~(self.gpu_nodes_not_meant & ~self.allowed)
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
+
+    @cached_property
+    def gpu_nodes_not_meant(self) -> Mask:
+        """A mask of the GPU nodes, if the Pod uses no GPU and its selectors allow nodes without one."""
+        usage, has_gpus = self._usage, np.zeros_like(self.allowed)
+        if self._pod.spec.entries or any(map(is_accelerator, self._asked)):
+            return has_gpus
+        for name, column in usage.columns.column.items():
+            has_gpus |= is_accelerator(name) & (usage.allocatable[column] > 0)
+        selected = ~self.refused_nodes_by_filter[NodeAffinityPlugin.name]
+        return has_gpus & bool((selected & ~has_gpus).any() or not selected.any())
+
+    def is_any_not_meant(self, nodes: Iterable[str]) -> bool:
+        rows = self._usage.columns.row
+        return any(self.gpu_nodes_not_meant[rows[each]] for each in nodes if each in rows)
 
     def _count_fitting_per_node(self, amounts: Callable[[int], AmountArray]) -> AmountArray:
         """Count the Pods that fit on each node; `amounts` returns a resource's available amounts."""
@@ -152,6 +170,15 @@ class NodeSuitability:
             return np.zeros(len(self._usage), dtype=np.int64)
         free: AmountArray = np.maximum(self._usage.free(column), 0)
         return free
+
+    def most_free_on_usable_node(self, resource: str) -> int:
+        return int(self.free_per_node(resource)[~self._unusable_nodes].max(initial=0))
+
+    def count_fitting_by_domain(self, resource: str, key: str) -> dict[str, tuple[int, int]]:
+        """Return for each topology domain the free amount of `resource`, and how many Pods it serves."""
+        free, domains = self.free_per_node(resource) * self.allowed, self._usage.columns.domains(key)
+        sums = (domains.sum_by_domain(each).tolist() for each in (free, free // self._asked[resource]))
+        return dict(zip(domains.names, zip(*sums, strict=True), strict=True))
 
     @property
     def fits_on_disallowed_node(self) -> bool:
@@ -215,23 +242,24 @@ class NodeSuitability:
             )
         )
 
-    def room_around_closed_nodes(self, key: str) -> Iterator[NodeRoom]:
-        """Yield the room on each suitable node of the topology domains with tainted or cordoned nodes."""
+    def room_around_closed_nodes(self, key: str | None) -> Iterator[NodeRoom]:
+        """Yield the room on each suitable node of the topology domains with tainted or cordoned nodes.
+
+        Without `key`, all nodes are one domain.
+        """
         usage = self._usage
-        if_empty, domains = (
-            self._count_fitting_per_node(usage.allocatable.__getitem__),
-            usage.columns.domains(key),
-        )
-        suitable = (if_empty > 0) & (domains.of != NO_DOMAIN)
+        if_empty = self._count_fitting_per_node(usage.allocatable.__getitem__)
+        domains = usage.columns.domains(key).of if key else np.full(len(usage), NO_DOMAIN + 1)
+        suitable = (if_empty > 0) & (domains != NO_DOMAIN)
         closed = np.zeros_like(suitable)
         for verdict in node_eligibility(usage, self._shape).verdicts:
             if verdict.filter in (TaintToleration.name, NodeUnschedulable.name):
                 closed |= verdict.refused_nodes
             else:
                 suitable &= ~verdict.refused_nodes
-        for row in np.flatnonzero(suitable & np.isin(domains.of, domains.of[suitable & closed])).tolist():
+        for row in np.flatnonzero(suitable & np.isin(domains, domains[suitable & closed])).tolist():
             node, now = usage.columns.facts[row], int(self.fitting_pods_per_node[row])
-            yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
+            yield NodeRoom(node, node.labels[key] if key else "", now, int(if_empty[row]), bool(closed[row]))
 
     def blocking_nominated_pods(self) -> list[Pod]:
         """Return the other Pods whose nomination to a node takes room that this Pod could use."""
@@ -260,7 +288,7 @@ class NodeSuitability:
                 for each in filters
                 if (found := each.describe_blocking_trait(node, self._shape))
             ]
-            if len(said) == 1:
+            if len(said) == 1 and (node.unschedulable or not self.gpu_nodes_not_meant[row]):
                 ((cause, trait),) = said
                 yield NearNode(node.name, CauseKind(cause), trait)
 

@@ -59,8 +59,13 @@ class WhyNoneFits(NamedTuple):
         return (*map(phrase, self.reasons), *self.on_nodes)
 
 
-def explain_why_none_fits(state: State, shape: ShapeFinding, now: int, missing: int = 1) -> WhyNoneFits:
-    """Explain why a set of equal Pods fits on no node. `missing` is how many more the gang needs."""
+def explain_why_none_fits(
+    state: State, shape: ShapeFinding, now: int, missing: int = 1, *, is_after_own: bool = False
+) -> WhyNoneFits:
+    """Explain why a set of equal Pods fits on no node. `missing` is how many more the gang needs.
+
+    `is_after_own` means that the attempt had placed other Pods of the gang, which its amounts count as used.
+    """
     devices, volumes = device_obstacles(state, shape, now), volume_obstacles(state, shape, now)[:_MAX_REASONS]
     by_devices = not shape.nodes or any(
         _cause_kind(each) is CauseKind.RESOURCE_CLAIMS for each in shape.nodes
@@ -70,7 +75,7 @@ def explain_why_none_fits(state: State, shape: ShapeFinding, now: int, missing: 
     elif volumes:
         misfit, claims = WhyNoneFits(CauseKind.VOLUMES, (), resource=volumes[0].resource), volumes + devices
     else:
-        misfit, claims = _explain_by_filters(state, shape, missing, now), devices
+        misfit, claims = _explain_by_filters(state, shape, missing, now, is_after_own), devices
     objects = (*misfit.objects, *(subject for each in claims for subject in each.objects))
     return misfit._replace(
         reasons=(*misfit.reasons, *(each.text for each in claims)),
@@ -79,7 +84,9 @@ def explain_why_none_fits(state: State, shape: ShapeFinding, now: int, missing: 
     )
 
 
-def _explain_by_filters(state: State, shape: ShapeFinding, missing: int, now: int) -> WhyNoneFits:
+def _explain_by_filters(
+    state: State, shape: ShapeFinding, missing: int, now: int, is_after_own: bool
+) -> WhyNoneFits:
     if not shape.nodes:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
     nodes = suitability_for_shape(state, shape, now)
@@ -112,7 +119,9 @@ def _explain_by_filters(state: State, shape: ShapeFinding, missing: int, now: in
     ):
         # What its other nodes lack.
         shown[1:1] = [each for each in others if lacking_resource_of(shape, each)][:1]
-    reasons = dict.fromkeys(_describe_reason(state, shape, nodes, reason) for reason in shown[:_MAX_REASONS])
+    reasons = dict.fromkeys(
+        _describe_reason(state, shape, nodes, reason, is_after_own) for reason in shown[:_MAX_REASONS]
+    )
     found = WhyNoneFits(
         kind,
         tuple(reasons),
@@ -186,7 +195,7 @@ def _cause_kind(reason: NodeReason) -> CauseKind:
 
 
 def _describe_reason(
-    state: State, shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason
+    state: State, shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason, is_after_own: bool
 ) -> str | Phrase:
     """Describe why nodes are ruled out, with names and amounts."""
     scarce = next((each for each in shape.resources if insufficient_text(each.name) == reason.reason), None)
@@ -199,18 +208,22 @@ def _describe_reason(
         if free >= int(scarce.asked):
             if nodes is not None and not one and reason.count < (usable := nodes.allowed.sum()) < shape.total:
                 where = f"{reason.count} of the {usable} nodes it may use"
-            return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} free"
-        if nodes is not None and 0 < nodes.largest_allocatable(scarce.name) < int(scarce.asked):
-            asked, largest = format_amount_pair(
-                scarce.name, scarce.asked, nodes.largest_allocatable(scarce.name)
-            )
-            which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
-            return f"it requests {asked} {scarce.name}, {which} has only {largest} in total"
-        which = (
-            "the best node"
-            if nodes is None or not nodes.fits_on_disallowed_node
-            else "the best node it may use"
-        )
+            left = "left for it" if is_after_own else "free"
+            return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} {left}"
+        if nodes is not None and (
+            too_large := describe_oversized_request(nodes, scarce.name, int(scarce.asked))
+        ):
+            return too_large
+        if is_after_own:
+            if nodes is None or (free := nodes.most_free_on_usable_node(scarce.name)) >= int(scarce.asked):
+                return f"it requests {asked} {scarce.name}, and no node has that much left for it"
+            asked, best = format_amount_pair(scarce.name, scarce.asked, free)
+        which = "the best node"
+        if nodes is not None:
+            frees = nodes.free_per_node(scarce.name)
+            if free < (most := int(frees[nodes.allowed].max(initial=0))) < int(scarce.asked):
+                asked, best = format_amount_pair(scarce.name, scarce.asked, free := most)
+            which += " it may use" if nodes.fits_on_disallowed_node or frees.max(initial=0) > free else ""
         return f"it requests {asked} {scarce.name}, {which} has {best} free"
     plugin = filter_named(reason.filter)
     if plugin is not None and plugin.node_is:
@@ -221,6 +234,15 @@ def _describe_reason(
         if rules
         else f"{reason.reason} on {where}"
     )
+
+
+def describe_oversized_request(nodes: NodeSuitability, resource: str, amount: int) -> str:
+    """Describe a request that is larger than each node that the Pod may use; empty if it is not."""
+    if not 0 < nodes.largest_allocatable(resource) < amount:
+        return ""
+    asked, largest = format_amount_pair(resource, amount, nodes.largest_allocatable(resource))
+    which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
+    return f"it requests {asked} {resource}, {which} has only {largest} in total"
 
 
 def describe_main_reason(shape: ShapeFinding) -> str:

@@ -26,8 +26,10 @@ from ganger.why.checks.awaited.quota_users import (
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import (
+    contradicted_labels,
     kueue_quota_remedies,
     lacking_resources,
+    total_request_of_job,
     workloads_above_threshold,
 )
 from ganger.why.checks.queue.kueue.remedies import (
@@ -67,6 +69,11 @@ class KueueQuotaCheck(Check):
         failed = queued.failed_flavor_attempts
         if (admission.ahead or admission.blocked_by) and not failed:
             return
+        short_flavors = list(filter(None, map(lacking_resources, failed)))
+        # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
+        is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
+        exceeds = (any(each.request > each.most for each in short) for short in short_flavors)
+        never = is_plain and bool(short_flavors) and all(exceeds)
         clauses: list[Phrase] = []
         # Then it does not matter why the others are out.
         may_serve = any(each.fits_if_quota_is_unused for each in failed)
@@ -82,7 +89,7 @@ class KueueQuotaCheck(Check):
         deciding = (
             each
             for each in rules
-            if each.rule != "reclaimWithinCohort" or _has_lent_needed_quota(queued, queue)
+            if not never and (each.rule != "reclaimWithinCohort" or _has_lent_needed_quota(queued, queue))
         )
         place = 1 if sum(map(bool, map(lacking_resources, failed))) == 1 else len(clauses)
         clauses[place:place] = filter(
@@ -99,17 +106,12 @@ class KueueQuotaCheck(Check):
                         raise_quota_remedy(queued, queue.node, "nominalQuota", borrowed), is_exact_repair=True
                     ),
                 )
-        short_flavors = list(filter(None, map(lacking_resources, failed)))
         found_short = kueue_finding(
             queued,
             Code.QUEUE_QUOTA_EXCEEDED if short_flavors else Code.QUEUE_NO_FLAVOR,
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
         )
-        # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
-        is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
-        exceeds = (any(each.request > each.most for each in short) for short in short_flavors)
-        never = is_plain and bool(short_flavors) and all(exceeds)
         yield _with_jobs_to_wait_for(queued, queue, replace(found_short, never=never))
 
 
@@ -178,18 +180,25 @@ def _prior_pod_set_quota_clauses(queued: QueuedWorkload, failed: Sequence[Flavor
 def _why_flavor_fails_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade, *, is_only: bool
 ) -> Iterator[Phrase]:
-    if grade.taint is not None:
+    if (grade.taint or grade.out == "nodeSelector") and (labels := contradicted_labels(queued, grade.flavor)):
+        key, (selected, has) = next(iter(labels.items()))
+        yield (f"flavor {grade.flavor} has {key}={has}, but the Pods select {selected or 'an empty value'}",)
+    elif grade.taint is not None:
         yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
     elif grade.out is not None:
         yield (f"flavor {grade.flavor} is out: {_EXCLUSION_TEXTS[grade.out]}",)
     elif grade.grade is FitGrade.FITS:
         yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
     short = sorted(lacking_resources(grade), key=lambda each: gpus_first_key(each.pair.resource))
+    # Beside a request that exceeds the whole quota, what is short today does not matter.
+    has_others = any(lacking_resources(each) for each in queued.failed_flavor_attempts if each is not grade)
+    short = [each for each in short if each.request > each.most][: 1 if has_others else None] or short
     lead = "" if is_only else f"in flavor {grade.flavor}, "
     for each in short:
         yield (lead + _describe_quota_shortage(queued, queue, each),)
     for each in short[:1]:
-        unit = f" {each.pair.resource}" if len(short) > 1 else ""  # the clause before is of another resource
+        # The unit is left out after the figures of today's use of the same resource.
+        unit = f" {each.pair.resource}" if len(short) > 1 or each.request > each.most else ""
         yield from _limiting_quota_clauses(queued, queue, each, unit)
         if each.request <= each.most:
             yield from _cached_quota_user_clauses(queued, queue, each, unit)
@@ -207,7 +216,10 @@ def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: s
 
 def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
     resource = short.pair.resource
-    needs = f"it needs {format_amount(resource, short.request)} {resource}"
+    own = total_request_of_job(queued, queue, short) // (1 + len(queued.waiting_siblings))
+    needs = f"it needs {format_amount(resource, own)} {resource}"
+    if own < (whole := total_request(queued.workload.pod_sets, resource)):
+        needs += f" here, and {format_amount(resource, whole)} in all"
     nominal = queued.quota_tree.nominal_quota(queue.node, short.pair)
     used = queued.quota_tree.used(queue.node, short.pair)
     unused = max(nominal - used, 0)
@@ -240,7 +252,10 @@ def _limiting_quota_clauses(
         yield (f"{name} has a borrowingLimit of {amount}",)
     elif limit.node != queue.node:
         used = format_amount(pair.resource, tree.used(limit.node, pair))
-        yield (f"{name} shares {amount}, of which {used} are in use",)
+        yield (
+            f"{name} shares {amount}"
+            + (f", of which {used} are in use" if short.request <= short.most else ""),
+        )
         keepers = [
             each
             for each in tree.queues_under(limit.node)
@@ -285,7 +300,9 @@ def _quota_user_clauses(
         yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
     workloads = queued.other_quota_users(short)
     users = [_describe_quota_user(queued, holder, pair, unit) for holder in workloads[:_MAX_NAMED_USERS]]
-    if rest := workloads[_MAX_NAMED_USERS:]:
+    named = {*(each.key for each in workloads[:_MAX_NAMED_USERS]), *queued.own_reserved_workloads}
+    sharing = (each for node in (queue.node, *others) for each in tree.workloads_with_quota(node, pair))
+    if rest := [each for each in sharing if each.key not in named] if users else []:
         amount = format_amount(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )

@@ -1,8 +1,11 @@
 """The remedies that may give a Workload its quota, the smallest change first. The runner tests each."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
@@ -50,7 +53,7 @@ def _raise_limit_remedies(
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
     for each in short:
         limit = tree.tightest_limit(queue.node, each.pair)
-        request = _total_request_of_job(queued, queue, each)
+        request = total_request_of_job(queued, queue, each)
         if is_too_large and request <= each.most:
             continue
         lacking[each.pair] = (
@@ -74,13 +77,14 @@ def _needed_quota_increase(tree: QuotaTree, queue: ClusterQueue, pair: FlavorRes
     return request - free + max(0, beyond)
 
 
-def _total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
+def total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
     """Return the job's total request for a resource, including its other waiting Workloads.
 
-    Later pod sets count too if the resource has only one flavor.
+    Later pod sets count too if the resource has only one flavor, or all pod sets select the same nodes.
     """
     resource, own = short.pair.resource, short.request
-    if [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
+    choices = {repr((each.node_selector, each.affinity)) for each in queued.workload.pod_sets}
+    if len(choices) == 1 or [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
         fixed = (each for each in queued.workload.pod_sets if each.min_count is None)
         own = max(own, total_request(fixed, resource))
     return own * (1 + len(queued.waiting_siblings))
@@ -124,12 +128,18 @@ def _other_flavor_remedies(
             queue.name, "flavorFungibility.preference", "BorrowingOverPreemption"
         )
     for each in failed:
+        if each.out == "nodeSelector":
+            yield from _select_flavor_remedies(queued, each.flavor)
         if (taint := each.taint) is not None and is_safe_to_tolerate(taint):
             spec = (find_manifest(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)
             yield remedies.set_fields_remedy(
-                Fix.TOLERATE, phrase, RESOURCE_FLAVOR, each.flavor, (("spec", "tolerations"), tolerations)
+                Fix.TOLERATE_FOR_ALL,
+                phrase,
+                RESOURCE_FLAVOR,
+                each.flavor,
+                (("spec", "tolerations"), tolerations),
             )
     earlier = [each for each in queued.admission.grades if each.chosen and each not in failed]
     for taken in earlier[:1] if len(failed) > 1 else ():
@@ -138,6 +148,44 @@ def _other_flavor_remedies(
             group["flavors"].sort(key=lambda flavor, last=taken.flavor: flavor["name"] == last)
         phrase = (f"list flavor {taken.flavor} last in ClusterQueue {queue.name}",)
         yield remedies.set_resource_groups_remedy(Fix.REORDER_FLAVORS, phrase, queue.node, groups)
+
+
+def contradicted_labels(queued: QueuedWorkload, flavor: str) -> dict[str, tuple[str, str]]:
+    """Return the labels for which the job's nodeSelector and `flavor` differ, with the values of both."""
+    labels = queued.objects.flavors[flavor].node_labels
+    selected = (each for pods in queued.workload.pod_sets for each in pods.node_selector.items())
+    return {key: (value, labels[key]) for key, value in selected if labels.get(key, value) != value}
+
+
+def _select_flavor_remedies(queued: QueuedWorkload, flavor: str) -> Iterator[Remedy]:
+    """Yield the remedy to select the nodes of `flavor`, if its quota is free."""
+    from ganger.why.case.job_edits import follow_up_step_clause, template_edits
+
+    top, labels = queued.top_level_part, {k: v for k, (_, v) in contradicted_labels(queued, flavor).items()}
+
+    def select(selector: Mapping[str, str]) -> dict[str, str]:
+        return {key: labels.get(key, value) for key, value in selector.items()}
+
+    def rewrite(template: Manifest) -> None:
+        template["spec"]["nodeSelector"] = select(template["spec"].get("nodeSelector") or {})
+
+    sets = tuple(replace(each, node_selector=select(each.node_selector)) for each in queued.workload.pod_sets)
+    if (
+        top is None
+        or top.facts is None
+        or top.ref != queued.case.ref
+        or not queued.would_get_quota(pod_sets=sets)
+    ):
+        return
+    words = ", ".join(f"{key}={value}" for key, value in labels.items())
+    step = follow_up_step_clause(queued.case, is_template=True)
+    yield Remedy(
+        kind=Fix.USE_OTHER_NODES,
+        phrase=(f"if it can run on flavor {flavor}, select {words} in ", top.ref, *step),
+        edits=template_edits(top, [role.path for role in top.facts.roles], rewrite),
+        subjects=(top.ref.subject,),
+        after=words,
+    )
 
 
 def _fewer_pods_remedies(

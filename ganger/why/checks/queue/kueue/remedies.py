@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from functools import partial
+from itertools import islice
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -110,21 +111,30 @@ def raise_quota_remedy(
 
 
 def switch_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
-    """Yield remedies to submit the job to another LocalQueue of its namespace, where it would get quota."""
+    """Yield remedies to submit the job to another LocalQueue of its namespace, where it would get quota.
+
+    If its own queue can never serve it, it is enough that the other one can once its quota is unused.
+    """
     workload = queued.workload
-    others = (
-        each
+    is_missing = f"{workload.namespace}/{workload.queue}" not in queued.objects.local_queues
+
+    def can_serve(name: str) -> bool:
+        if not queued.should_search_remedies or queued.usable_flavors(workload):
+            return queued.would_get_quota(queue=name)
+        return queued.would_get_quota(queue=name) or bool(
+            queued.usable_flavors(replace(workload, queue=name))
+        )
+
+    others = [
+        each.name
         for _, each in sorted(queued.objects.local_queues.items())
         if each.namespace == workload.namespace and each.name != workload.queue
-    )
-    offered = 0
-    for local in others:
-        if offered < _MOST_ALTERNATIVES and queued.would_get_quota(queue=local.name):
-            offered += 1
-            phrase = (f"submit it to LocalQueue {local.name}",)
-            yield _relabel_job_remedy(
-                queued, Fix.USE_QUEUE, phrase, {QUEUE_LABEL: local.name}, queueName=local.name
-            )
+    ]
+    serving = list(islice(filter(can_serve, others), _MOST_ALTERNATIVES))
+    for name in serving or others[: int(is_missing and len(others) == 1)]:  # its test names the next cause
+        kind = Fix.CORRECT_QUEUE if is_missing else Fix.USE_QUEUE
+        phrase = (f"submit it to LocalQueue {name}",)
+        yield _relabel_job_remedy(queued, kind, phrase, {QUEUE_LABEL: name}, queueName=name)
 
 
 def priority_class_remedy(queued: QueuedWorkload, name: str, value: int) -> Remedy:

@@ -24,7 +24,7 @@ from ganger.domain.workloads.read_kinds.kueue import (
     RESOURCE_FLAVOR,
     WORKLOAD_PRIORITY_CLASS,
 )
-from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES
+from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, MAX_POD_SETS
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -48,7 +48,7 @@ class WorkloadPreconditionsCheck(Check):
     - `queue.namespaceNotSelected`: The ClusterQueue's `namespaceSelector` does not match the job's namespace.
       A queue without a selector admits no namespace; `{}` admits all namespaces.
     - `queue.keptOut`: The Workload has the annotation `kueue.x-k8s.io/admission-gated-by`, or is `OnHold` or
-      `WaitingForReplacementPods`.
+      `WaitingForReplacementPods`. Or the job has more Pod templates than a Workload can have PodSets.
     - `queue.backoff`: The Workload was evicted, and waits until `status.requeueState.requeueAt`.
     - `queue.admissionCheck`: An AdmissionCheck is not `Ready`, or is not active. After a `Retry`, no remedy
       is marked as tested.
@@ -134,6 +134,12 @@ def _failed_precondition_finding(queued: QueuedWorkload, stop: QueueStop) -> Fin
 
 def _not_enqueued_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     """Return the finding for a Workload that another controller gates before Kueue can queue it."""
+    if stop.field == "podSets":
+        why = f"it needs {stop.value} PodSets, and a Workload can have at most {MAX_POD_SETS}"
+        fewer = f"submit it with at most {MAX_POD_SETS} Pod templates, such as one with more replicas"
+        return kueue_finding(
+            queued, "queue.keptOut", [(why,)], [Remedy(kind=Fix.FIX_TEMPLATE, phrase=(fewer,))]
+        )
     if stop.value == "OnHold":
         why, then = "its Workload is OnHold, as that of a StatefulSet with 0 replicas", "scale its job up"
     elif stop.field == "WaitingForReplacementPods":

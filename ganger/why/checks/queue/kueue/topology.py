@@ -9,9 +9,10 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import compress_names, count_noun, first_few
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -67,6 +68,12 @@ def _too_large_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | N
     where = f"the largest {level}" if level else f"flavor {flavor}"
     closed, remedies = closed_node_clauses_and_remedy(queued, pods, flavor)
     limit = f"{where} has room for at most {largest[flavor]} of {pods.count}, even without other Pods"
+    levels = kueue_reading(queued.case.state).levels.get(queued.objects.flavors[flavor].topology or "", ())
+    nodes = queued.queues.nodes_of_flavor(flavor)
+    if lacking := {node.name: each for each in levels for node in nodes if each not in node.labels}:
+        labels, which = first_few(dict.fromkeys(lacking.values())), first_few(compress_names(sorted(lacking)))
+        closed.append((f"Kueue leaves out {which}, without the label {labels}, a level of its Topology",))
+        remedies.append(Remedy(kind=Fix.LABEL_NODES, phrase=(f"give {which} the label {labels}",)))
     if level and rooms[flavor].total() >= pods.count:
         remedies.append(_prefer_topology_remedy(queued, [pods]))
     if len(queued.workload.pod_sets) == 1:
@@ -140,7 +147,7 @@ def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet])
     ]
     ref = top.ref if top else queued.case.ref
     return Remedy(
-        kind=Fix.CHANGE_TEMPLATE,
+        kind=Fix.USE_OTHER_NODES,
         phrase=("submit ", ref, f" with {PREFERRED_TOPOLOGY} instead of the required topology"),
         edits=template_edits(top, paths, make_topology_preferred) if top else (),
         subjects=(ref.subject,),
