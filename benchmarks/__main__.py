@@ -32,6 +32,7 @@ MODULES = {
     "why_growth": ("P130", "P131", "P132", "P133", "P134"),
     "why_large": ("P66",),
     "honest_waits": ("P140", "P141"),
+    "story": ("P142", "P143", "P144"),
     "schedule": ("P70", "P74", "P75"),
     "schedule_memory": ("P76",),
     "backlog_scheduler": ("P100", "P101", "P102"),

@@ -37,11 +37,8 @@ HELD, NOT_PLACED = 0, 1
 
 def main() -> int:
     """Run the demo in the current folder; 0 if all of it held."""
-    print(
-        f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), in the store {STORE}.\n"
-        f"Its jobs arrive {SPEEDUP} times as fast as recorded, in virtual time.",
-        flush=True,
-    )
+    pace = f"{SPEEDUP} times as fast as recorded, in virtual time"
+    print(f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), {pace}.", flush=True)
     summary = simulate_trace()
     print(f"Gangs: {summary.gangs_started} started of {summary.gangs}.")
     if summary.longest is None or summary.first_rejection is None or summary.gangs_started < summary.gangs:
@@ -56,14 +53,13 @@ def main() -> int:
             NOT_PLACED,
             ("why", kind, name, "--at", at_first),
         ),
-        ("What happened to it then?", HELD, ("history", kind, name, "--story")),
-        ("Is the event log intact?", HELD, ("log", "verify")),
+        ("What happened to it then, and is the event log intact?", HELD, ("history", kind, name, "--story")),
+        ("", HELD, ("log", "verify")),
     )
     if not _ask(steps, ["--store", STORE]) or not _racks():
         return 1
     print(
         "\nAll checks passed. Try next:\n"
-        f"  .venv/bin/ganger --store {STORE} why {kind} {name} --at {at_first} --level 2\n"
         f"  .venv/bin/ganger --store {STORE} replay  # decides all again, and compares\n"
         f"  .venv/bin/ganger --store {STORE} serve"
         f"  # open http://127.0.0.1:8470/ui?at={at_first}, when the wait began"
@@ -76,7 +72,7 @@ def main() -> int:
 def _ask(steps: Sequence[tuple[str, int, Sequence[str]]], where: Sequence[str]) -> bool:
     """Run the command of each step; whether all ended with the code that is expected."""
     for question, expected, arguments in steps:
-        print(f"\n{question}\n$ ganger {' '.join([*where, *arguments])}", flush=True)
+        print(question and f"\n{question}\n", "$ ganger ", " ".join([*where, *arguments]), sep="", flush=True)
         code = ganger([*where, *arguments])
         if code != expected:
             print(f"error: ended with code {code}, not {expected}", file=sys.stderr)
@@ -87,11 +83,6 @@ def _ask(steps: Sequence[tuple[str, int, Sequence[str]]], where: Sequence[str]) 
 def _racks() -> bool:
     """The second act: two trees of groups on the hosts of a real network; whether it went as expected."""
     hosts = list(nodes())
-    print(
-        f"\nSecond act: {len(hosts)} hosts of a real GPU cluster, and two jobs of three replicas.\n"
-        "Each replica must be in one rack, and all below one aggregation switch.",
-        flush=True,
-    )
     settings = Settings(store=STORE, cluster=RACKS)
     clock = VirtualClock(SystemClock().now())
     with open_for_writing(settings, clock=clock, durable=False) as cluster:
@@ -101,21 +92,15 @@ def _racks() -> bool:
                 [found.value for found in read_documents((FOLDER / f"{job}.yaml").read_text(), job)]
             )
         Worker(cluster).settle(clock)
-    return _ask(
-        (
-            (
-                "pretrain has 8 Pods in each replica. The largest rack has 8 hosts. Does it run?",
-                HELD,
-                ("get", "cpg", "pretrain"),
-            ),
-            (
-                "wide has 9 Pods in each replica. Why does it not run?",
-                NOT_PLACED,
-                ("why", "compositepodgroup/wide"),
-            ),
-        ),
-        ["--store", STORE, "--cluster", RACKS],
+        if not cluster.state.bound_pods_below("CompositePodGroup", "default/pretrain"):
+            print("error: pretrain has not started", file=sys.stderr)
+            return False
+    question = (
+        f"Second act: {len(hosts)} hosts of a real GPU cluster. Each replica of a job must be in one rack.\n"
+        "pretrain runs, with 8 Pods in each replica. wide has 9 Pods in each. Why does it not run?"
     )
+    step = question, NOT_PLACED, ("why", "compositepodgroup/wide")
+    return _ask([step], ["--store", STORE, "--cluster", RACKS])
 
 
 def simulate_trace() -> SimulationSummary:

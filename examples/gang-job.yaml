@@ -6,6 +6,10 @@ metadata:
 spec:
   parallelism: 4
   completions: 4
+  podFailurePolicy: # without it, each preempted Pod counts against the backoffLimit
+    rules:
+      - action: Ignore
+        onPodConditions: [{type: DisruptionTarget}]
   template:
     metadata:
       labels:

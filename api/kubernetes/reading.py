@@ -24,6 +24,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind, not_found_error
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
+from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 
 _EXACT: Final = "Exact"
@@ -158,7 +159,7 @@ def requested_moment(
 
 def parse_resource_version(text: str, field: str = "resourceVersion") -> int:
     """Parse a resourceVersion as a log position. Raises BadRequest if it is not a number."""
-    if not (text.isascii() and text.isdecimal()):
+    if not (text.isascii() and text.isdecimal()) or len(text) > len(str(MAX_POSITION)):
         raise bad_value_error(field, text, "must be a position of the event log")
     return int(text)
 

@@ -217,9 +217,10 @@ def _describe_object_change(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
 def _manifest_summary_suffix(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
     """Return a suffix that summarizes a manifest, such as ": gang, minCount 4"; "" if there is nothing."""
     match ev.kind_of(payload):
-        case "PodGroup":
-            group = read_group(manifest, arrival=0, created_us=0)
-            return f": gang, minCount {group.min_count}" if group.policy == "gang" else ": basic"
+        case "PodGroup" | "CompositePodGroup" as kind:
+            group = read_group(manifest, kind, arrival=0, created_us=0)
+            field = "minCount" if kind == "PodGroup" else "minGroupCount"
+            return f": gang, {field} {group.min_count}" if group.policy == "gang" else ": basic"
         case "Node":
             node = read_node(manifest)
             has = [f"{name} {to_quantity(name, amount)}" for name, amount in sorted(node.allocatable.items())]

@@ -220,6 +220,8 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
     """How many members exist and have not ended."""
     scheduled: int
     """How many members are on nodes. For a composite, how many of its groups have started."""
+    ready: int | UnsetType = UNSET
+    """For a composite, how many of its groups have a quorum."""
     placeable: int | None = None
     """How many members fitted in the last attempt. None if the group was not refused."""
     topology_key: str | None = None

@@ -85,6 +85,8 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """How many cards these Pods have together. An older server gives no number."""
     run_seconds: int
     """How long these Pods have run, in seconds, added up."""
+    is_final: bool = False
+    """Whether their eviction ends the job for good: it exceeds its `backoffLimit`, or is a bare Pod."""
 
     @property
     def cards(self) -> float:

@@ -46,10 +46,11 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
     for finding in findings:
         for each in finding.remedies:
             harm = _harm_as_repair(finding, each) if needs_repair else harm_of(each)
-            shrinks = _SHRINKING_KINDS if not needs_repair else {Fix.LOWER_MINIMUM}
+            shrinks = {Fix.LOWER_MINIMUM} if needs_repair else _SHRINKING_KINDS
+            gives_up = harm is Harm.GIVES_UP or (needs_repair and each.kind is Fix.DROP_GROUPS)
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
             is_detail |= each.misplaces or _stops_work_but_rivals_gain(each)
-            is_detail |= finding.is_about_capacity and harm is not Harm.GIVES_UP and _is_any_of(each, shrinks)
+            is_detail |= finding.is_about_capacity and not gives_up and _is_any_of(each, shrinks)
             is_detail |= is_mistake and harm is Harm.OTHER_NODES
             is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS
             is_detail |= has_idle_nodes and _is_any_of(each, {Fix.ADD_NODES})
@@ -74,7 +75,7 @@ def _harm_as_repair(finding: Finding, remedy: Remedy) -> Harm:
     needs_tainted_nodes = finding.code == Code.SCHEDULING_TAINTS or finding.never
     if remedy.kind == Fix.TOLERATE and needs_tainted_nodes and harm_of(remedy) is Harm.RECREATES:
         return Harm.AS_MEANT
-    may_shrink = remedy.kind == Fix.LOWER_MINIMUM or (remedy.kind == Fix.LOWER_REQUEST and finding.never)
+    may_shrink = remedy.kind is Fix.LOWER_MINIMUM or (remedy.kind == Fix.LOWER_REQUEST and finding.never)
     if may_shrink and remedy.before and remedy.after:
         before, after = (parse_quantity(each.split()[0]) for each in (remedy.before, remedy.after))
         if 2 * after >= before or remedy.before.endswith(" cpu"):

@@ -22,6 +22,8 @@ class Harm(enum.IntEnum):
     OTHER_NODES = enum.auto()
     """The cluster gets a kind of node that it does not have."""
     OTHER_REQUESTS = enum.auto()
+    FEWER_GROUPS = enum.auto()
+    """A tree does without a whole group, so every cure of that group comes first."""
     WRONG_HARDWARE = enum.auto()
     """A job without GPUs gets GPU nodes, or a node gets a label that misdescribes it."""
     LIFTS_POLICY = enum.auto()
@@ -79,6 +81,7 @@ class Fix:
     DELETE_OBJECT: Final = RemedyKind("deleteObject", Harm.NOTHING)
     DELETE_POLICY: Final = RemedyKind("deletePolicy", Harm.LIFTS_POLICY)
     DROP_CONSTRAINT: Final = RemedyKind("dropConstraint", Harm.RECREATES)
+    DROP_GROUPS: Final = RemedyKind("lowerMinimum", Harm.FEWER_GROUPS)
     DROP_PLACEMENT: Final = RemedyKind("dropConstraint", Harm.GIVES_UP)
     DROP_REQUEST: Final = RemedyKind("dropRequest", Harm.OTHER_REQUESTS)
     FIX_BINDING: Final = RemedyKind("fixBinding", Harm.NOTHING)

@@ -162,7 +162,9 @@ class ReadRedactor(Redactor):
     def _redact_text_by_field_rule(self, text: str, rule: Fields | FieldContent, field: str) -> str:
         if rule is FieldContent.TEXT or (field in ("reason", "type") and not _REASON.fullmatch(text)):
             return self._redact_message(text)
-        if rule is FieldContent.PLAIN or (field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT):
+        if rule in (FieldContent.PLAIN, FieldContent.WORD) or (
+            field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT
+        ):
             return text
         if field == "image":
             return self._redact_image(text)

@@ -10,9 +10,10 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import Group
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
 
 _PARENT = b"parentCompositePodGroupName"
 
@@ -69,28 +70,47 @@ def log_subject_of_job(job: Ref) -> str:
     return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
-def descendant_group_events(log: EventLog, composite: str, until: int) -> Iterator[StoredEvent]:
-    """Yield the events of all groups under a CompositePodGroup, and of their Pods, in no order.
-
-    The log has no index by parent, so the manifests of all groups that have a parent are read.
-    """
-    children: dict[str, dict[str, set[int]]] = {}
-    for kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
-        for stored in (
-            each for each in log.events_of_type(f"{kind}Added", until=until) if _PARENT in each.line
-        ):
-            added = EVENT_READER.decode_event(stored.type, stored.line).payload
-            assert isinstance(added, ev.Added)
-            group = read_group(added.object, kind, arrival=0, created_us=0)
-            siblings = children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.parent_key}", {})
-            siblings.setdefault(f"{kind}/{added.key}", set()).add(stored.position)
+def descendant_group_events(cluster: Cluster, composite: str, until: int) -> Iterator[StoredEvent]:
+    """Yield the events of all groups under a CompositePodGroup, and of their Pods, in no order."""
+    children: dict[str, set[str]] = {}
+    for group in _groups_beside(cluster, composite, until):
+        children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.parent_key}", set()).add(group.subject)
     parents = [composite]
-    for each in parents:
-        for child, creations in children.pop(each, {}).items():
+    for parent in parents:
+        for child in sorted(children.pop(parent, ())):
             parents.append(child)
-            for life in split_history_by_uid(log.history(child, until=until), child):
-                if any(stored.position in creations for stored in life.events):
+            for life in split_history_by_uid(cluster.log.history(child, until=until), child):
+                created = (each for each in _created_child_groups(life.events) if each.subject == child)
+                if any(each.parent_key == Ref.parse(parent).key for each in created):
                     yield from life.events
+
+
+def _groups_beside(cluster: Cluster, composite: str, until: int) -> Iterator[Group]:
+    """Yield the groups that existed beside a composite. The log has no index by parent.
+
+    After its last start, only those are found that still exist. Any other has never been tried.
+    """
+    log = cluster.log
+    if not (own := list(log.history(composite, until=until))):
+        return
+    begin = max(own[0].position, log.position_before_start())
+    last = EVENT_READER.decode_event(own[-1].type, own[-1].line).payload
+    has_started = isinstance(last, ev.GroupAttempted) and last.outcome == "scheduled"
+    end = own[-1].position if has_started or isinstance(last, ev.Deleted) else until
+    for kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
+        after = begin if begin == own[0].position else 0  # a pruned log keeps some older events
+        yield from _created_child_groups(log.events_of_type(f"{kind}Added", after=after, until=end))
+    with cluster.lock:
+        present = [*cluster.state.groups.values(), *cluster.state.composites.values()]
+    past = cluster.state_at(begin)
+    yield from (*present, *past.groups.values(), *past.composites.values())
+
+
+def _created_child_groups(events: Iterable[StoredEvent]) -> Iterator[Group]:
+    for stored in (each for each in events if each.type.endswith("GroupAdded") and _PARENT in each.line):
+        added = EVENT_READER.decode_event(stored.type, stored.line).payload
+        assert isinstance(added, ev.Added)
+        yield read_group(added.object, ev.kind_of(added), arrival=0, created_us=0)
 
 
 def _metadata_if_creation_event(payload: ev.Payload, subject: str) -> dict[str, str] | None:

@@ -6,11 +6,12 @@ from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
 from ganger.advising.scheduler_verdicts import verdicts_about_group, verdicts_about_pod
-from ganger.domain.findings.phrase import Phrase, RefList
+from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.domain.log.events import VerdictObserved
+from ganger.domain.log.events import PodEvicted, VerdictObserved
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
@@ -33,6 +34,7 @@ class ObservedPreemption(NamedTuple):
     pods: tuple[str, ...]
     by: str | None
     reason: str
+    is_by_ganger: bool = False
 
     @property
     def phrase(self) -> Phrase:
@@ -62,6 +64,43 @@ def last_preemption_of_deleted_pods(
     pods = deleted_pods_of(cluster, state, workload, namespace)
     said = (_last_true_pod_conditions(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
     return _last_preemption(cluster, state, chain.from_iterable(said))
+
+
+def last_preemption_of_job(
+    cluster: Cluster, state: State, job: Ref, pods: Iterable[Pod]
+) -> ObservedPreemption | None:
+    """Return the last preemption or eviction among `pods` and the job's deleted Pods, also one by ganger."""
+    gone = deleted_pods_of(cluster, state, job.name, job.namespace)
+    uids = {pod.key: pod.metadata["uid"] for pod in gone} | {pod.key: pod.uid for pod in pods}
+    stored = cluster.log.events_with_their_subject([f"Pod/{key}" for key in uids], until=state.position)
+    payloads = (
+        EVENT_READER.decode_event(e.type, e.line).payload for _, e in stored if e.type == PodEvicted.__name__
+    )
+    if own := [each for each in payloads if isinstance(each, PodEvicted) and each.uid == uids.get(each.pod)]:
+        last = max(own, key=lambda each: each.at)
+        names = {each.pod.partition("/")[2] for each in own if each.at > last.at - _SAME_PREEMPTION_US}
+        return ObservedPreemption(
+            last.at,
+            tuple(sorted(names)),
+            _job_of_entity(cluster, last.preemptor, state.position),
+            PREEMPTED,
+            True,
+        )
+    said = (_last_true_pod_conditions(cluster, state, f"Pod/{key}", uid) for key, uid in uids.items())
+    return _last_preemption(cluster, state, chain.from_iterable(said))
+
+
+def _job_of_entity(cluster: Cluster, entity: str, until: int) -> str:
+    """Return the job that made a Pod or the Pods of a group, which may be gone; else `entity` itself."""
+    added = (
+        each
+        for each in cluster.log.history(entity, until=until, newest_first=True)
+        if each.type == "PodAdded"
+    )
+    return (
+        next((owning_job_of(cluster.manifest_at(each.position)["metadata"]) for each in added), None)
+        or entity
+    )
 
 
 def _last_true_pod_conditions(

@@ -19,11 +19,11 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobFacts
-from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kubelet import HOOK
+from ganger.history.declared_kinds import DeclaredKinds
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -207,7 +207,7 @@ class ObservedChangeDescriber:
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.parse(subject)
         self._admissions = AdmissionDescriber(cluster)
-        self._readers = READER_OF if cluster is None else readers_in(cluster.state)
+        self._declared = DeclaredKinds(cluster)
         self._facts: dict[str, JobFacts] = {}
         self._deleted_uids: set[str] = set()
         """A late Event about such a Pod implies nothing of another Pod with its name."""
@@ -220,7 +220,11 @@ class ObservedChangeDescriber:
             return None
         ref = Ref.parse(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
-            turn = LifecycleChange.ENDED if payload.kind in self._readers else LifecycleChange.MINOR
+            turn = (
+                LifecycleChange.ENDED
+                if self._declared.reader_at(stored.position, payload.kind)
+                else LifecycleChange.MINOR
+            )
             is_status = payload.kind == POD_STATUS.name
             return ObservedChange(
                 f"{self._format_ref(ref)} deleted", turn=LifecycleChange.RECOVERED if is_status else turn
@@ -244,15 +248,17 @@ class ObservedChangeDescriber:
             return ObservedChange(
                 text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told]))
             )
-        change = self._describe_job_change(payload, manifest)
+        change = self._describe_job_change(payload, manifest, stored.position)
         return change._replace(text=f"{self._format_ref(ref)} {change.text}")
 
-    def _describe_job_change(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ObservedChange:
+    def _describe_job_change(
+        self, seen: ObjectObserved, manifest: Mapping[str, Any], position: int
+    ) -> ObservedChange:
         changed = ObservedChange("changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR)
-        if seen.kind not in self._readers:
+        if (reader := self._declared.reader_at(position, seen.kind)) is None:
             return changed
         try:
-            facts = self._readers[seen.kind].parse_job(manifest)
+            facts = reader.parse_job(manifest)
         except ValueError as error:
             return ObservedChange(f"cannot be read: {error}")
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"
@@ -286,8 +292,8 @@ def _describe_job_status_changes(before: JobFacts | None, now: JobFacts) -> Iter
 
 
 def _lifecycle_change_between(before: JobFacts | None, now: JobFacts) -> LifecycleChange | None:
-    if before and (before.failed or before.succeeded):
-        return LifecycleChange.MINOR
+    if before and before.has_ended:  # an aborted job can be resumed
+        return LifecycleChange.MINOR if now.has_ended else LifecycleChange.RESUMED
     if now.failed or now.succeeded:
         return LifecycleChange.ENDED
     if now.suspended:

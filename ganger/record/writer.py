@@ -24,7 +24,7 @@ from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 9
+OBSERVER_REVISION: Final = 10
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]

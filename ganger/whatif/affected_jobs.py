@@ -6,6 +6,8 @@ from typing import Literal
 
 import msgspec
 
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
 from ganger.whatif.forking.forks import Fork
@@ -62,19 +64,21 @@ def summarize_effects_by_job(
     job_of: Mapping[str, str],
     evicted: Sequence[DrainedPod],
     waiting: WaitingJobs,
+    ended: Collection[str],
 ) -> Iterator[JobDifference]:
-    """Group `differences` by job, and yield the jobs in the order of their names."""
+    """Group `differences` by job, in the order of their names. `ended` has the Pods of jobs that fail."""
     by_job: dict[str, list[OutcomeDifference]] = {}
     for each in differences:
         by_job.setdefault(job_of[each.entity], []).append(each)
     drained = Counter(each.job for each in evicted)
-    lost = Counter(each.job for each in evicted if not each.replaced)
+    failed = {each.job for each in evicted if each.pod in ended}
+    lost = Counter(each.job for each in evicted if not each.replaced or each.job in failed)
     displaced = [each for each in waiting.waiting_subjects_except(()) if job_of.get(each) in drained]
     causes = waiting.group_by_cause(displaced, job_of, merge=False)
     because = {job: each.because for each in causes for job in each.jobs}
     for job, of_job in sorted(by_job.items()):
         before = [each.without for each in of_job if each.without]
-        after = [each.changed for each in of_job if each.changed]
+        after = [each.changed for each in of_job if each.changed and job not in failed]
         old = {pod: node for each in before for pod, node in each.nodes.items()}
         new = [node for each in after for pod, node in each.nodes.items() if old.get(pod) != node]
         yield JobDifference(
@@ -86,8 +90,31 @@ def summarize_effects_by_job(
             placed=len(new),
             nodes=tuple(sorted(set(new))),
             waiting=_unbound_pod_count(after),
-            because=because.get(job),
+            because=None if job in failed else because.get(job),
         )
+
+
+def jobs_ended_for_good(
+    differences: Sequence[OutcomeDifference], drained: Sequence[DrainedPod], without: Fork
+) -> dict[str, str]:
+    """Map each Pod whose loss fails its Job to that Job, and a preempted Pod without an owner to itself."""
+    state, cluster = without.state, without.cluster
+    before, after = [each.without for each in differences], [each.changed for each in differences]
+    preempted = {one.pod for each in after if each for one in each.evicted}
+    preempted -= {one.pod for each in before if each for one in each.evicted}
+    orphans = (one.pod for each in after if each for one in each.orphaned)
+    keys = preempted.union(orphans, (each.pod for each in drained)) if state.observed is not None else ()
+    pods = [state.pods[key] for key in sorted(keys) if key in state.pods]
+    by_job: dict[Ref, list[str]] = {}
+    for pod, maker in OwnerLookup.for_cluster(cluster).pair_with_owners(pods):
+        by_job.setdefault(Ref.parse(maker.job_subject(pod.namespace) or pod.subject), []).append(pod.key)
+    ended: dict[str, str] = {}
+    for job, lost in by_job.items():
+        parts = () if job.kind == "Pod" else view_of(state, cluster.manifests_at, job).parts
+        facts = parts[0].facts if parts else None
+        if facts.fails_by_eviction_of(len(lost)) if facts else job.kind == "Pod" and job.key in preempted:
+            ended |= dict.fromkeys(lost, job.subject)
+    return ended
 
 
 def _classify_job_effect(

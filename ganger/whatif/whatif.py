@@ -28,6 +28,7 @@ from ganger.store.log import EventLog
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
+    jobs_ended_for_good,
     map_entities_to_jobs,
     summarize_effects_by_job,
 )
@@ -136,6 +137,8 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     """The Workloads that the change affects, if the queues of Kueue were read."""
     jobs: tuple[JobDifference, ...] = ()
     """The affected jobs: `differences`, grouped by job."""
+    ended_for_good: tuple[str, ...] = ()
+    """The Jobs that fail by the loss of their Pods, and the preempted Pods that have no owner."""
     compared_jobs: int = 0
     """`compared`, counted in jobs."""
     waiting_by_cause: tuple[WaitingForCause, ...] = ()
@@ -190,8 +193,7 @@ def whatif(
     moment = _moment_of_fork(parent, head := parent.log.head(), at)
     without, changed = forks = create_forks(parent, moment, 2, head=head.position)
     trackers = [OutcomeTracker(fork) for fork in forks]
-    start = without.clock.now()
-    outcomes = list(change(changed.cluster))
+    start, outcomes = without.clock.now(), list(change(changed.cluster))
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
     drain = Drain(changed, without.state, set(nodes.drain))
@@ -236,6 +238,7 @@ def whatif(
     )
     unaffected = waiting.waiting_subjects_except({each.entity for each in differences})
     job_of = map_entities_to_jobs({*compared, *unaffected}, forks)
+    ended = jobs_ended_for_good(differences, evicted := drained.evicted if drained else (), without)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
@@ -253,9 +256,8 @@ def whatif(
         still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
         not_judged=tuple(_uncertain_starts(trackers[1])),
         unread_pods=_has_unread_namespaces(without.state),
-        jobs=tuple(
-            summarize_effects_by_job(differences, job_of, drained.evicted if drained else (), waiting)
-        ),
+        jobs=tuple(summarize_effects_by_job(differences, job_of, evicted, waiting, ended)),
+        ended_for_good=tuple(sorted(set(ended.values()))),
         compared_jobs=len({job_of[each] for each in compared}),
         waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,

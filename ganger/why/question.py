@@ -209,7 +209,7 @@ def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) 
     was_never_tried = isinstance(record, Group) and last.deciding_attempt(kind, record) is None
     if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
         return _object_conclusions(last, kind, key, level)
-    position = position_before_deletion(cluster.log, kind, key, last.state.position)
+    position = position_before_deletion(cluster, kind, key, last.state.position)
     began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
     then = _object_conclusions(began, kind, key, level)
     if then.status.verdict is not VerdictKind.SCHEDULED:

@@ -199,11 +199,12 @@ def test_why_answers_for_a_past_position_and_adds_detail_per_level(rejected: Api
 @pytest.mark.slow(one_in=2)
 def test_why_lists_remedies_unless_the_deadline_is_zero(rejected: Api) -> None:
     told = rejected.get(f"{GANG}/why?deadline=50")
-    assert {"change": "lower minCount to 1", "from": "2", "to": "1"}.items() <= told["wouldHelp"][0].items()
+    lower = {"change": "lower minCount to 1, if it can run with 1", "from": "2", "to": "1"}
+    assert lower.items() <= told["wouldHelp"][0].items()
     assert told["wouldHelpCutOff"] is False
     assert rejected.get(f"{GANG}/why?deadline=0")["wouldHelp"] == []
     earlier = rejected.get(f"{GANG}/why?at=3&deadline=50")["wouldHelp"]
-    assert [each["kind"] for each in earlier] == ["create+addNodes", "lowerMinimum"]
+    assert [each["kind"] for each in earlier] == ["lowerMinimum", "create+addNodes"]
     assert rejected.refused("GET", f"{GANG}/why?deadline=-1")[0] == 400
 
 

@@ -187,6 +187,13 @@ def test_stream_frame_has_the_stored_event_bytes_and_hash(api: Api) -> None:
     assert asyncio.run(first()) == expected % (event.hash.hex().encode(), event.line)
 
 
+def test_position_with_thousands_of_digits_returns_400(api: Api) -> None:
+    headers = {"Accept": "text/event-stream", "Last-Event-ID": "9" * 4301}
+    assert api.refused("GET", f"{GANGER_V1}/log", headers=headers)[0] == 400
+    for query in ("resourceVersion", "watch=true&resourceVersion", "at"):
+        assert api.refused("GET", f"/api/v1/pods?{query}={'9' * 4301}")[0] == 400
+
+
 def test_non_numeric_last_event_id_returns_400(api: Api) -> None:
     headers = {"Accept": "text/event-stream", "Last-Event-ID": "x"}
     assert api.refused("GET", f"{GANGER_V1}/log", headers=headers) == (

@@ -111,9 +111,9 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(
     none = json.loads(ganger(*words, "0").out)
 
     kinds = [change["kind"] for change in found["wouldHelp"]]
-    assert kinds == ["addNodes", "raisePriority", "delete", "lowerMinimum", "lowerRequest"]
-    assert found["wouldHelp"][3] == {
-        "change": "lower minCount to 1",
+    assert kinds == ["lowerMinimum", "addNodes", "raisePriority", "delete"]
+    assert found["wouldHelp"][0] == {
+        "change": "lower minCount to 1, if it can run with 1",
         "proved": True,
         "kind": "lowerMinimum",
         "subjects": ["PodGroup/default/big"],
@@ -133,7 +133,7 @@ def test_why_lists_remedies_unless_the_deadline_is_zero(
         "rivals": [],
         "caveat": "",
         "thenWaits": False,
-        "level": 2,
+        "level": 1,
     }
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 

@@ -40,14 +40,15 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     assert "230 started of 230" in done.stdout
     assert re.search(r"minCount \(\d+\) cannot be satisfied: \d+ scheduled, \d+ remaining", words)
     assert "it waits its turn, behind 3 jobs" in words
-    assert "Would help wait for the end of PodGroup kalos-186" in words
+    assert "Would help wait: PodGroup kalos-187, PodGroup kalos-190, PodGroup kalos-191 are ahead" in words
     assert "add 96 nodes" in words
     assert "Because CompositePodGroup wide-0 needs room for 9 Pods in one rack" in words
     assert "Would help add a node to each of 2 racks" in words
-    assert re.search(r"0/160 nodes are available: .*160 Insufficient nvidia\.com/gpu", done.stdout)
+    assert re.search(r"0/160 nodes are available: .*160 Insufficient nvidia\.com/gpu", words)
     assert "verified" in done.stdout
     second = done.stdout.partition("Second act")[2]
-    assert re.search(r"^pretrain +Gang +2 +3 +3 +3 ", second, re.MULTILINE)
+    trees = ganger(tmp_path, "demo.db", "--cluster", "racks", "get", "cpg")
+    assert re.search(r"^pretrain +Gang +2 +3 +3 +3 ", trees, re.MULTILINE)
     assert "CompositePodGroup default/wide" in second
     assert "All checks passed" in done.stdout
     assert 1 + len((done.stdout + done.stderr).splitlines()) <= 80  # make says first that it sets up .venv

@@ -1,4 +1,4 @@
-"""docs/first-gang.md and docs/audit.md: their commands run against `ganger serve`."""
+"""docs/first-gang.md, first-tree.md and audit.md: their commands run against `ganger serve`."""
 
 import re
 import shutil
@@ -23,6 +23,7 @@ pytestmark = [
 ]
 
 FIRST_GANG = REPO / "docs" / "first-gang.md"
+FIRST_TREE = REPO / "docs" / "first-tree.md"
 AUDIT = REPO / "docs" / "audit.md"
 
 
@@ -52,7 +53,7 @@ def check(tmp_path, golden_block):
     }
 
     def run(page, command, replacements):
-        script = "\n".join([*re.findall(r"^    ([A-Z]+=.*)", page.read_text(), re.MULTILINE), command])
+        script = "\n".join([*re.findall(r"^    ([A-Z_]+=.*)", page.read_text(), re.MULTILINE), command])
         for shown, real in replacements.items():
             script = script.replace(shown, real)
         done = subprocess.run(
@@ -64,7 +65,7 @@ def check(tmp_path, golden_block):
             text=True,
             check=False,
         )
-        assert done.returncode == 0, (command, done.stdout)
+        assert done.returncode == command.startswith("ganger why"), (command, done.stdout)
         golden_block(page, f"$ {command}", re.sub(r"\b[0-9a-f]{64}\b", "…", done.stdout))
 
     return run
@@ -83,6 +84,13 @@ def test_first_gang_doc_matches_output_of_its_commands(database, check, tmp_path
     with serving(tmp_path, store=store) as server:
         for command in commands_of(FIRST_GANG):
             check(FIRST_GANG, command, {"localhost:8470": server.url})
+            wait_for(lambda: is_at_rest(server))
+
+
+def test_first_tree_doc_matches_output_of_its_commands(check, tmp_path):
+    with serving(tmp_path, store="ganger.db") as server:
+        for command in commands_of(FIRST_TREE):
+            check(FIRST_TREE, command, {"localhost:8470": server.url})
             wait_for(lambda: is_at_rest(server))
 
 

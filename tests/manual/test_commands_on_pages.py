@@ -28,6 +28,7 @@ COMMAND_AND_OUTPUT = re.compile(
 NEED_A_SERVER = (
     "record.md",
     "first-gang.md",
+    "first-tree.md",
     "audit.md",
     "schedule.md",
     "operate.md",

@@ -96,14 +96,34 @@ def check_outlook(busy, own, answer):
     assert not waits or answer.would_help[0].kind == Fix.WAIT_FOR_JOBS
 
 
+def promised_pods(own, remedy):
+    """Return 1 if `remedy` is only for the next Pod of a Job that is no gang; None for all its Pods."""
+    if "starts some of its Pods" in remedy.change:
+        assert not own.job.is_gang
+        return 1
+    return 1 if remedy.change.startswith("wait:") and not own.job.is_gang else None
+
+
 def check_queue_position(busy, own, answer):
-    """Check that the wait remedy gives the queue position, and a time only if that is certain."""
+    """A wait counts the jobs ahead that would take its room, and gives a place or a time only if certain."""
     for wait in remedies_of(answer, Fix.WAIT_FOR_JOBS):
-        ahead = len(jobs_ahead(busy, own))
-        assert re.findall(r"behind (\d+) job", answer.findings[0].summary) == [str(ahead)][:ahead]
-        assert re.findall(r"it is (\d+)\w\w in line", wait.change) == [str(ahead + 1)][:ahead]
+        ahead, sums = jobs_ahead(busy, own), sums_after(busy, wait)
+        ((least, number),) = re.findall(r"behind (at least )?(\d+) job", answer.findings[0].summary) or [
+            ("", 0)
+        ]
+        if least:
+            assert 0 < int(number) < len(ahead)
+        elif number:
+            assert int(number) == len(ahead)
+        elif ahead and not wait.rivals and not promised_pods(own, wait):
+            assert not sums.can_lose_room(own, [e for e in ahead if e in sums.waiting][:MOST_ENUMERATED])
+        is_strict = BusySums(busy).is_gated(own) and own.job.team in busy.strict
+        assert (
+            re.findall(r"it is (\d+)\w\w in line", wait.change)
+            == [str(len(ahead) + 1)][: is_strict and len(ahead)]
+        )
         ends = [busy.progress[subject].ends_s for subject in wait.subjects]
-        has_time = not ahead and ends and all(ends)
+        has_time = not number and ends and all(ends) and "can pass it" not in wait.change
         assert wait.free_by == (rfc3339(max(ends) * SECOND) if has_time else UNSET)
 
 
@@ -115,38 +135,54 @@ def check_blocking_jobs(busy, own, answer):
             assert set(remedy.subjects) <= ending
             assert remedy.subjects or BusySums(busy).fits(own) or not BusySums(busy, ending).fits(own)
         if remedy.subjects and not remedy.remains:
-            assert sums_after(busy, remedy).fits(own)
-            for spared in remedy.subjects:
+            pods = promised_pods(own, remedy)
+            assert sums_after(busy, remedy).fits(own, pods)
+            for spared in () if remedy.change.startswith("wait:") else remedy.subjects:
                 others = set(remedy.subjects) - {spared}
-                assert not (sums_after(busy, remedy, spared).fits(own) and can_start(busy, own, others)), (
-                    spared
-                )
+                is_enough = sums_after(busy, remedy, spared).fits(own, pods)
+                assert not (is_enough and can_start(busy, own, others)), spared
 
 
 def check_new_nodes(busy, own, answer):
-    """The job gets the fewest nodes of one kind. A second number serves the jobs ahead, too."""
-    numbers = range(1, own.job.pods + 1)
-    enough = (n for n in numbers for model in busy.nodes if BusySums(busy, (), model, n).fits(own))
+    """The job gets the fewest nodes of one kind. A second number serves the jobs ahead, too.
+
+    A job that cannot start needs them only for the time when the running jobs have ended.
+    """
+    gone = () if can_start(busy, own) else running_jobs(busy) - {own.job.subject}
+    numbers, pods = range(1, own.job.pods + 1), None if own.job.is_gang else 1
+    enough = (n for n in numbers for model in busy.nodes if BusySums(busy, gone, model, n).fits(own, pods))
     least = None if BusySums(busy).is_gated(own) else next(enough, None)
-    remedies = [each for each in remedies_of(answer, "addNodes") if each.proved]
+    remedies = [each for each in remedies_of(answer, "addNodes") if each.proved or each.then_waits]
     assert least is None or [each.for_job for each in remedies] == [least]
-    for remedy in remedies:
+    for remedy in (each for each in remedies if each.proved):
         model = remedy.subjects[0].removeprefix("Node/")
-        assert sums_after(busy, remedy).fits(own)
+        assert sums_after(busy, remedy).fits(own, promised_pods(own, remedy))
         assert (f"to rack {busy.nodes[model][RACK]}" in remedy.change) == own.job.needs_rack
         for number in map(int, re.findall(r"(\d+) to serve the jobs ahead", remedy.change)):
             assert remedy.for_job < number < len(busy.nodes)
             sums = BusySums(busy, (), model, number)
             ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_gated(each)]
-            assert not sums.can_lose_room(own, ahead[:MOST_ENUMERATED])
+            assert not sums.can_lose_room(promised_part(own, remedy), ahead[:MOST_ENUMERATED])
+
+
+def promised_part(own, remedy):
+    pods = promised_pods(own, remedy)
+    return own._replace(job=own.job._replace(pods=len(own.nodes) + pods)) if pods else own
 
 
 def check_rivals(busy, own, answer):
-    """No rival can spoil a tested remedy that names none. One that stops work in vain is a detail."""
+    """No rival can spoil a tested remedy that names none. One that stops work in vain is a detail.
+
+    A wait for one Pod does not warn of later jobs that request no less.
+    """
     for remedy in remedies_of(answer, Fix.WAIT_FOR_JOBS, "addNodes", "delete"):
         if remedy.proved and not remedy.rivals:
-            sums = sums_after(busy, remedy)
-            assert not sums.can_lose_room(own, [each for each in sums.waiting if each != own]), remedy.change
+            sums, part = sums_after(busy, remedy), promised_part(own, remedy)
+            rivals = [each for each in sums.waiting if each != own]
+            if remedy.kind == Fix.WAIT_FOR_JOBS and own.job.pods - len(own.nodes) == 1:
+                ahead = jobs_ahead(busy, own)
+                rivals = [e for e in rivals if e in ahead or not own.job.requests <= e.job.requests]
+            assert (sums.is_gated(own) and part != own) or not sums.can_lose_room(part, rivals), remedy.change
     for remedy in answer.would_help:
         if remedy.rivals and remedy.kind != Fix.WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
             assert remedy.level == 2

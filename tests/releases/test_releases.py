@@ -67,6 +67,11 @@ CORRECTED: dict[tuple[str, str], set[str]] = {
         for release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650")
         for level in (0, 1, 3)
     },
+    # A Pod that never ends has the device.
+    **{
+        (release, "--cluster claims why podgroup train -n default --deadline 0 --at 27 -o json"): {".outlook"}
+        for release in ("4db36eea", "85183abc", "360d9650", "a8549076")
+    },
 }
 """By release and command line, the fields whose value was wrong. Give the reason for each."""
 

@@ -106,7 +106,7 @@ class Struct:
         """Return the set fields as JSON data, by default including those unknown to Kubernetes."""
         aliases = _FIELDS[type(self)].aliases
         complete = {
-            aliases[name]: value if value.__class__ is str else _dump_value(value)
+            aliases[name]: value if value.__class__ is str else _dump_value(value, unknown)
             for name, value in self.__dict__.items()
             if value is not None
         }
@@ -219,13 +219,13 @@ def _fields_for_equality(struct: Struct) -> tuple[dict[str, Any], Mapping[str, A
     return {name: value for name, value in struct.__dict__.items() if value is not None}, struct._unknown
 
 
-def _dump_value(value: Any) -> Any:
+def _dump_value(value: Any, unknown: bool) -> Any:
     if isinstance(value, Struct):
-        return value.dump()
+        return value.dump(unknown=unknown)
     if isinstance(value, list):
-        return [_dump_value(item) for item in value]
+        return [_dump_value(item, unknown) for item in value]
     if isinstance(value, dict) and isinstance(next(iter(value.values()), None), Struct):
-        return {key: item.dump() for key, item in value.items()}
+        return {key: item.dump(unknown=unknown) for key, item in value.items()}
     return value
 
 

@@ -175,7 +175,7 @@ def retained_fields_of(spec: JobKindSpec) -> Fields:
     """Return the fields of a job to store, as its JobKind declares. Raise ValueError for a bad path."""
     retained: dict[str, Any] = {"status": {}}
     if spec.active_deadline_seconds:
-        retained["status"]["startTime"] = FieldContent.PLAIN
+        retained["status"]["startTime"] = FieldContent.WORD
     if spec.phase:
         retained["status"]["message"] = FieldContent.TEXT
     for field, path, start, value in _declared_paths(spec):
@@ -214,7 +214,7 @@ def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields
         ("suspend", spec.suspend, _NO_TEXT),
         ("activeDeadlineSeconds", spec.active_deadline_seconds, _NO_TEXT),
         ("managedBy", spec.managed_by, FieldContent.NAME),
-        ("phase", spec.phase, FieldContent.PLAIN),
+        ("phase", spec.phase, FieldContent.WORD),
     )
     yield from ((f"spec.{field}", path, (), value) for field, path, value in of_job if path)
 

@@ -136,6 +136,7 @@ class JobFacts(NamedTuple):
     - `absent`: an object without which it gets no Pods, and which is known not to exist.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
     - `failed_pods`: how many failed Pods its status counts, if its controller backs off for them.
+    - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
     """
 
@@ -162,6 +163,7 @@ class JobFacts(NamedTuple):
     enough_to_work: int | None = None
     revision: str = ""
     failed_pods: int = 0
+    evictions_survived: int | None = None
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
 
@@ -180,6 +182,9 @@ class JobFacts(NamedTuple):
             f"its minimum is {least} Pods, but it has only {number}, so it may be refused or wait for ever"
         )
         return (clause,) if least > number else ()
+
+    def fails_by_eviction_of(self, pods: int) -> bool:
+        return self.evictions_survived is not None and pods > self.evictions_survived and not self.has_ended
 
     @property
     def has_ended(self) -> bool:

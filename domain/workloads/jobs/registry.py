@@ -73,11 +73,11 @@ def readers_with(declarations: Iterable[JobKind]) -> ReadersByKind:
 def readers_in(state: State) -> ReadersByKind:
     """Return the built-in readers, and those of the kinds that the log of `state` declares."""
     logged = state.read_objects.get(JOB_KIND.name)
-    return _parse_declared_readers(*(each.body for each in list(logged.values()))) if logged else READER_OF
+    return parse_declared_readers(*(each.body for each in list(logged.values()))) if logged else READER_OF
 
 
 @lru_cache(maxsize=32)
-def _parse_declared_readers(*bodies: bytes) -> ReadersByKind:
+def parse_declared_readers(*bodies: bytes) -> ReadersByKind:
     """Return the built-in readers plus one for each logged JobKind. Skip JobKinds that do not parse."""
     declarations = []
     for body in bodies:

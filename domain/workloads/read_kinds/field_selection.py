@@ -137,7 +137,8 @@ def select_fields(
         found = {}
         for name, each in value.items():
             inner = kept if isinstance(kept, FieldContent) else kept.get(name, kept.get("*"))
-            if each is not None and inner is not None:
+            is_no_word = inner is FieldContent.WORD and isinstance(each, dict | list)
+            if each is not None and inner is not None and not is_no_word:
                 found[name] = select_fields(each, inner, annotations, depth + 1)
         return found
     if isinstance(value, str):

@@ -15,6 +15,8 @@ class FieldContent(enum.Enum):
 
     PLAIN = enum.auto()
     """Numbers, times, and words that an API defines. They stay."""
+    WORD = enum.auto()
+    """One value that stays. An object or a list in its place is not retained: it could have anything."""
     NAME = enum.auto()
     """A name, or a uid, that somebody chose."""
     TEXT = enum.auto()

@@ -109,6 +109,4 @@ def _unschedulable_message(state: State, entity: str) -> str:
     """Return the message of the scheduling condition of a Pod or group that was not scheduled."""
     kind, _, key = entity.partition("/")
     record = state.pods.get(key) if kind == "Pod" else state.group_of(entity)
-    return (
-        record.condition.message if record is not None and record.condition is not None else "no reason given"
-    )
+    return (record and record.condition and record.condition.message) or "no reason given"

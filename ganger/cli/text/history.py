@@ -1,15 +1,23 @@
 """The history of an object as text: one line for each event, or for each item of its story."""
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
 
 from rich.text import Text
 
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
-from ganger.cli.text.lines import FAINT, Cell, TextLines
-from ganger.cli.text.tables import add_listing_table
+from ganger.cli.text.lines import FAINT, Cell, TextLines, wrap_lines
+from ganger.cli.text.tables import BELOW_INDENT, add_listing_table
 from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import HistoryEntry
-from ganger.why.story.items import StoryPage
+from ganger.why.story.items import StoryItem, StoryPage
+
+_STORY_COLUMNS, _MICROSECONDS, _NARROWEST_TEXT = 43, 7, 24
+"""The columns before the text of a story, those that `wide` adds, and the fewest for the text.
+
+With fewer, the table puts the text below its row."""
+_WAIT: Final = re.compile("(has )?waited ")
 
 
 def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
@@ -22,30 +30,46 @@ def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, scree
 
 
 def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
-    """Format a condensed history as a table, without repeated causes; `wide` adds all details."""
+    """Format a condensed history as a table with a line for each fact; `wide` adds all details."""
     rows: list[list[Cell]] = []
     printed: set[str] = set()
+    width = screen.width - _STORY_COLUMNS - _MICROSECONDS * wide
+    is_below = width + 3 < _NARROWEST_TEXT  # the table first gives up a space in each of its gaps
+    width = screen.width - len(BELOW_INDENT) if is_below else max(width, _NARROWEST_TEXT)
     uid, has_lives = None, len({item.uid for item in story.items} - {None}) > 1
     for item in story.items:
         if has_lives and item.uid not in (None, uid):
             uid, printed = item.uid, set()
             rows.append(["", "", "", (f"uid {uid}:", FAINT)])
         time = item.time if wide else truncate_to_seconds(item.time)
-        rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(item.text)])
-        for each in (item.findings or ())[: None if wide else 1]:
-            if wide or each.text not in printed:
-                rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
-            printed.add(each.text)
-        if not wide and item.message and item.message not in printed and item.message not in item.text:
-            rows.append(["", "", "", f"  first attempt: {item.message}"])
-            printed.add(item.message)
-        if wide and item.details and item.details not in item.text:
-            rows.append(["", "", "", f"  {item.details}"])
+        first, *later = item.facts
+        causes = list(_cause_lines(item, set() if wide else printed, wide=wide))
+        # The causes follow the fact that they explain.
+        facts = (*causes, *later) if _WAIT.match(first) or not later else (*later, *causes)
+        head, *rest = wrap_lines(first, width, hang=4)
+        rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(head)])
+        rest += (f"  {line}" for fact in facts for line in wrap_lines(fact, width - 2, hang=2))
+        rows += (["", "", "", line] for line in rest)
     page = TextLines(screen)
     if story.summary:
         page.add_line(f"It {story.summary}.")
     add_listing_table(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
+
+
+def _cause_lines(item: StoryItem, printed: set[str], *, wide: bool) -> Iterator[str]:
+    """Yield the facts of an item's findings and its message, unless they are in `printed`. Add them there."""
+    for each in (item.findings or ())[: None if wide else 1]:
+        if wide or (each.clauses or (each.text,))[0] not in printed:
+            printed.update(each.clauses[:1] or (each.text,))
+            if wide or each.summary not in item.text:
+                yield f"{each.code} ({each.status}): " * wide + each.summary
+            yield from each.clauses
+    if not wide and item.message and item.message not in printed and item.message not in item.text:
+        printed.add(item.message)
+        yield f"first attempt: {item.message}"
+    if wide and item.details and item.details not in item.text:
+        yield item.details
 
 
 def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:

@@ -26,7 +26,7 @@ _WRAP_SIGN: Final = "~"
 _NARROW_GAP: Final = 2
 _MIN_TEXT_WIDTH: Final = 16
 _MIN_LAST_TEXT_WIDTH: Final = 24
-_BELOW_INDENT: Final = "    "
+BELOW_INDENT: Final = "    "
 
 Rows = Sequence[Sequence[Cell]]
 
@@ -106,7 +106,7 @@ def _add_fitted_table(
             (head, cell) for head, cell in zip_longest(heads, row, fillvalue="") if cell_text(cell).strip()
         ]
         parts = (part for head, cell in cells for part in ("; ", head, ": " if cell_text(head) else "", cell))
-        page.add_with_prefix(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(_BELOW_INDENT))
+        page.add_with_prefix(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(BELOW_INDENT))
     return ()
 
 
@@ -165,9 +165,10 @@ def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _La
                 line += (padding + piece if align[at] == ">" else piece + padding) + " " * layout.gap
                 if piece and not isinstance(cell := row[at], str):
                     spans.append(Span(start, start + len(piece), cell[1]))
-            page.add_raw_line(Text(line.rstrip(), spans=spans))
+            if line.strip() or layout.below is None:
+                page.add_raw_line(Text(line.rstrip(), spans=spans))
         if layout.below is not None and cell_text(row[layout.below]).strip():
-            page.add_line(" " * indent, _BELOW_INDENT, row[layout.below])
+            page.add_line(" " * indent, BELOW_INDENT, row[layout.below])
 
 
 def _wrap_cell_to_lines(text: str, width: int) -> list[str]:

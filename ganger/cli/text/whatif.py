@@ -106,13 +106,20 @@ def warning_sentences(found: WhatIf, *, quoting: bool = True) -> list[str]:
     """Return a what-if result's warnings and caveats; with `quoting`, they include scheduler messages."""
     return [
         *(f"{each.job} waits: {each.because}" for each in found.jobs if each.because),
-        *(_drain_notes(found.drain, found.below_minimum) if found.drain else ()),
+        *map(_describe_final_end, found.ended_for_good),
+        *(_drain_notes(found.drain, found) if found.drain else ()),
         *map(_describe_gang_below_minimum, found.below_minimum),
         *map(_describe_taint_eviction, found.taint_evictions),
         *map(_describe_gated_gang, found.held),
         *_unknown_outcome_notes(found, quoting=quoting),
         *_dry_run_notes(found),
     ]
+
+
+def _describe_final_end(job: str) -> str:
+    if job.startswith("Pod/"):
+        return f"{job} ends for good: it has no controller that would replace it"
+    return f"{job} fails for good: its backoffLimit and podFailurePolicy do not allow for the lost Pods"
 
 
 def _dry_run_notes(result: WhatIf) -> Iterator[str]:
@@ -160,10 +167,10 @@ def _drained_job_row(job: JobDifference) -> list[Cell]:
     return [job.job, _count_with_noun(job.evicted, "Pod"), then]
 
 
-def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Iterator[str]:
+def _drain_notes(drain: DrainOutcome, found: WhatIf) -> Iterator[str]:
     if drain.unfinished:
         yield f"At the end of the simulation: {drain.unfinished}"
-    reported = {each.group for each in for_good}
+    reported = {each.group for each in found.below_minimum} | {each.job for each in found.jobs if each.lost}
     for gang in drain.below_minimum:
         if gang.group not in reported:
             yield f"{_describe_gang_below_minimum(gang)}. That lasts until its new Pods run"

@@ -15,7 +15,7 @@ from ganger.cli.text.short_answer import (
     add_remedies,
 )
 from ganger.cli.text.tables import add_table
-from ganger.cli.text.tree import add_group_tree_table
+from ganger.cli.text.tree import add_group_tree_table, add_short_group_tree
 from ganger.cli.text.why_levels import add_node_overview, add_preemption_tables, add_topology_domain_tables
 from ganger.domain.describing.figures import (
     Attempt,
@@ -104,7 +104,10 @@ def _add_causes_and_remedies(
     counts = "Pods", format_pod_counts(answer)
     if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
         counts = _member_counts_label_and_text(answer.quorum)
-    add_causes(page, answer, counts, budget)
+    has_tree = in_doubt and not is_whole and answer.tree is not None and not answer.placed
+    add_causes(page, answer, ("", "") if has_tree and answer.job is None else counts, budget)
+    if has_tree:
+        add_short_group_tree(page, answer)
     if in_doubt:
         add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
@@ -249,15 +252,7 @@ def _add_no_fit_details(page: TextLines, explanation: Explanation) -> None:
         spots = join_truncated(tuple(f"{spot.pod} on {spot.node}" for spot in explanation.missed))
         page.add_field_if_set("Missed", detail_lines.MISSED)
         page.add_field_if_set("", spots)
-    if explanation.tree is not None:
-        page.add_blank_line()
-        target = explanation.group or explanation.object.subject
-        add_group_tree_table(
-            page,
-            explanation.tree,
-            path=() if explanation.cause is None else explanation.cause.path,
-            target=target,
-        )
+    add_group_tree_table(page, explanation)
     printed = "\n".join(
         (explanation.summary, *(each.message for each in agreement_text_by_quote(explanation)))
     )

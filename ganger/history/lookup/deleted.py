@@ -79,16 +79,17 @@ def _was_group_created(log: EventLog, group: str, until: int) -> bool:
     return any(stored.type == f"{POD_GROUP.name}Added" for stored in events)
 
 
-def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
+def position_before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) -> int:
     """Return the log position just before an object's deletion began; `last` is where it last exists.
 
     A Pod's deletion begins with its deletionTimestamp, and a group's when its members start to end.
     """
+    log = cluster.log
     events = log.history(
         f"{kind.name}/{key}", after=log.position_before_start(), until=last, newest_first=True
     )
     if kind is COMPOSITE_POD_GROUP:
-        below = descendant_group_events(log, f"{kind.name}/{key}", last)
+        below = descendant_group_events(cluster, f"{kind.name}/{key}", last)
         events = iter(
             sorted({*events, *(each for each in below if each.position > log.position_before_start())})[::-1]
         )

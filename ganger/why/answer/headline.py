@@ -76,7 +76,7 @@ def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
         group = Ref.parse(answer.cause.path[-1])
         if group.kind != "Pod" and group.subject != answer.object.subject:
             title = answer.title_of(group.subject, f"{group.kind} {group.name}")
-            own = next((each for each in main.clauses if each in answer.cause.clauses), main.clauses[0])
+            own = next((each for each in main.clauses if each in answer.cause.clauses), None)
             return tuple(f"{title}: {each}" if each == own else each for each in main.clauses)
     return main.clauses
 

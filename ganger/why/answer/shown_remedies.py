@@ -7,7 +7,7 @@ from msgspec import UNSET
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import harm_of
-from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.findings.phrase import Audience, Ref, join_first_few, refs_in
 from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -63,6 +63,8 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
             )
             cards = f" {'on' if lost else 'with'} {format_gpus(gpus)} {gpu_noun(gpus)}" if gpus else ""
             words[0] += lost + cards
+        if final := [(Ref.parse(each.subject),) for each in loses if each.is_final]:
+            words.append(audience.render(("ends ", *join_first_few(final), " for good")))
     if gains := list(filter(audience.sees, remedy.gains)):
         whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.render((Ref.parse(gains[0]),))
         words.append(f"also starts {whom}")

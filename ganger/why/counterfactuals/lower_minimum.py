@@ -44,7 +44,7 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
     edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
     return Remedy(
-        kind=Fix.LOWER_MINIMUM,
+        kind=Fix.LOWER_MINIMUM if group.kind == POD_GROUP else Fix.DROP_GROUPS,
         phrase=(f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",),
         edits=(edit,),
         subjects=(group.subject,),

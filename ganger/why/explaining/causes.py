@@ -92,22 +92,27 @@ def _path_to_gated_group(state: State, tree: Tree) -> list[Group]:
 
 
 def cause_of_refusal(state: State, findings: FindingsByGroup, group: Group, now: int) -> RootCause | None:
-    """Explain why the tree of `group`, or `group` alone, was refused; None if it was not."""
+    """Explain why the tree of `group`, or `group` alone, was refused; None if it was not.
+
+    If several groups were refused on their own, the path leads through the one that is nearest to `group`.
+    """
     root = state.forest.ancestor_chain(group.kind, group.key).root
     if root is None:
         return None
     last = findings.groups.get(root.subject)
     if last is None or last.status != "Unschedulable":
         return None
-    has_enough = last.scheduled >= last.minimum and root.kind != POD_GROUP
-    return _build_root_cause(
-        state,
-        findings,
-        _path_to_waiting_group(findings, last)
-        if has_enough
-        else _extend_path_to_refused_child(findings, [last]),
-        now,
-    )
+    asked = findings.groups.get(group.subject, last)
+    path = [*reversed(findings.ancestors(asked)), asked]
+    while path[1:] and not _is_refused_on_its_own(findings, path[-1]):
+        path.pop()
+    if path[-1].scheduled >= path[-1].minimum and root.kind != POD_GROUP:
+        return _build_root_cause(state, findings, _path_to_waiting_group(findings, last), now)
+    return _build_root_cause(state, findings, _extend_path_to_refused_child(findings, path), now)
+
+
+def _is_refused_on_its_own(findings: FindingsByGroup, group: GroupFinding) -> bool:
+    return group.status == "Unschedulable" and findings.refusing_ancestor(group) is None
 
 
 def _extend_path_to_refused_child(findings: FindingsByGroup, path: list[GroupFinding]) -> list[GroupFinding]:
@@ -147,9 +152,7 @@ def _last_refused_child(findings: FindingsByGroup, above: GroupFinding) -> Group
     own = [
         each
         for each in findings.groups.values()
-        if each.parent == above.group
-        and each.status == "Unschedulable"
-        and findings.refusing_ancestor(each) is None
+        if each.parent == above.group and _is_refused_on_its_own(findings, each)
     ]
     return own[-1] if own else None
 

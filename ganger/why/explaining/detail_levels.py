@@ -42,7 +42,7 @@ from ganger.domain.scheduling.victims import (
     count_budget_violations,
     pod_or_group_subject_of,
 )
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.causes import cause_of_refusal
 from ganger.why.explaining.recorded_attempt import (
@@ -100,9 +100,12 @@ def _with_extra_member_refusals(analysis: Analysis, again: RepeatedAttempt) -> A
     found = findings_by_group(state, recorded)
     if root is None or found is None:
         return analysis
-    own = [shape for shape in misfits if f"{analysis.object.namespace}/{analysis.object.name}" in shape.pods]
+    key = f"{analysis.object.namespace}/{analysis.object.name}"
+    own = [shape for shape in misfits if key in shape.pods]
+    pod = state.pods.get(key) if analysis.object.kind == "Pod" else None
+    asked = state.group_of(f"{POD_GROUP}/{pod.group}" if pod else analysis.object.subject)
     shapes = refused_shapes(state, own if analysis.object.kind == "Pod" and own else misfits, now)
-    return replace(analysis, cause=cause_of_refusal(state, found, root, now), refused=shapes)
+    return replace(analysis, cause=cause_of_refusal(state, found, asked or root, now), refused=shapes)
 
 
 def with_eviction_details(analysis: Analysis, again: RepeatedAttempt) -> Analysis:

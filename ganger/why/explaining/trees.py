@@ -103,6 +103,7 @@ def _build_tree_node(
         min_count=group.min_count,
         created=quorum.created,
         scheduled=quorum.scheduled,
+        ready=quorum.ready,
         placeable=None if tried is None else _count_fitting_members(tried),
         topology_key=group.topology_key,
         domain=None if finding is None else finding.domain,

@@ -126,7 +126,8 @@ def _gets_nodes_later(case: Case, pod: Pod, demand: Demand) -> bool:
     if entity is None or entity.gate is not None:  # it is for another scheduler, or its job has ended
         return FreeRoom(trial.state).may_fit_demand(demand)
     attempt = trial.decide(entity).attempt
-    return attempt.outcome == "scheduled" or bool(attempt.victims)
+    one_by_one = demand.needed == 1 and not case.state.policy and any(each.placed for each in attempt.groups)
+    return attempt.outcome == "scheduled" or bool(attempt.victims) or one_by_one
 
 
 def scarcest_resource(queued: "QueuedWorkload") -> str | None:

@@ -77,14 +77,13 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     return with_test_result(remedy, left)
 
 
-def with_note_on_other_pods(case: Case, remedy: Remedy) -> Remedy:
-    """Say so if a remedy was tested for the next Pod of a plain Job, and is not enough for all its Pods."""
+def case_of_promise(case: Case, remedy: Remedy) -> Case:
+    """Return the case of all Pods, unless a remedy that was tested for the next Pod starts only some."""
     if not (case.tests_next_pod and remedy.proved and remedy.edits):
-        return remedy
-    after = dataclasses.replace(case, tests_next_pod=False, level=0).after_edits(remedy.edits)
-    if after is None or not any(each.needs_change for each in findings_of(after)):
-        return remedy
-    return replace(remedy, phrase=(*remedy.phrase, ", which starts some of its Pods"))
+        return case
+    whole = dataclasses.replace(case, tests_next_pod=False)
+    after = dataclasses.replace(whole, level=0).after_edits(remedy.edits)
+    return case if after and any(each.needs_change for each in findings_of(after)) else whole
 
 
 def remaining_findings(after: Case, before: Sequence[Finding], case: Case) -> list[Finding]:

@@ -32,9 +32,9 @@ from ganger.why.outlook.later_copies import users_of_nodes
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.remedies.judging import (
     case_after_other_jobs,
+    case_of_promise,
     verify_against_other_stages,
     verify_remedy,
-    with_note_on_other_pods,
 )
 from ganger.why.remedies.side_effects import with_side_effects
 
@@ -210,6 +210,9 @@ class _RemedyTests:
                     or (found := with_side_effects(case, remedy)) is None
                 ):
                     continue
+                promised = case_of_promise(case, found)
+                if promised.tests_next_pod and found.proved and found.edits:
+                    found = replace(found, phrase=(*found.phrase, ", which starts some of its Pods"))
                 if (
                     found.edits
                     and (found.proved or found.kind == Fix.WAIT_FOR_JOBS)
@@ -217,12 +220,12 @@ class _RemedyTests:
                 ):
                     from ganger.why.remedies.rival_jobs import check_against_rivals
 
-                    found = check_against_rivals(case, self._findings[0], found)
+                    found = check_against_rivals(promised, self._findings[0], found)
                 if found.kind == Fix.LOWER_MINIMUM and self._needs_repair:
                     found = replace(found, phrase=(*found.phrase, f", if it can run with {found.after}"))
                 if found.kind is Fix.DROP_PLACEMENT and found.before == "nodeSelector":
                     found = replace(found, phrase=(*found.phrase, ", if other nodes will do"))
-                yield with_note_on_other_pods(case, found)
+                yield found
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == Fix.WAIT_FOR_RETRY):

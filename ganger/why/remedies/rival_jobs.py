@@ -133,6 +133,7 @@ def _requires_resubmit(remedy: Remedy) -> bool:
         Harm.FEWER_PODS,
         Harm.RECREATES,
         Harm.OTHER_REQUESTS,
+        Harm.FEWER_GROUPS,
     )
 
 

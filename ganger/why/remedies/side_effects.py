@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
@@ -61,8 +61,21 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         elif view.pods_need_each_other is None:
             rest = ("; all ", f"{len(view.bound)} Pods of ", job, " stop if they need each other")
             remedy = replace(remedy, phrase=(*remedy.phrase, *rest))
-    loses = (loss_if_stopped(case, job.subject, pods) for job, pods in sorted(by_job.items()))
+    loses = (
+        replace(loss_if_stopped(case, job.subject, pods), is_final=_is_final(case, remedy, job, pods))
+        for job, pods in sorted(by_job.items())
+    )
     return replace(remedy, loses=tuple(loses))
+
+
+def _is_final(case: Case, remedy: Remedy, job: Ref, pods: Sequence[Pod]) -> bool:
+    """Whether a scheduler's preemption ends `job` for good. Kueue suspends its victims instead."""
+    is_by_scheduler = Fix.RAISE_PRIORITY in remedy.kind.split("+") or queued_workload(case) is None
+    evicted = sum(pod.key in remedy.evicts for pod in pods)
+    if not (is_by_scheduler and evicted and case.state.observed is not None):
+        return False
+    parts = case.for_other_job(job).job.parts
+    return not parts or bool(parts[0].facts and parts[0].facts.fails_by_eviction_of(evicted))
 
 
 def _pods_by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:

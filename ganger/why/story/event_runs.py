@@ -30,6 +30,7 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
+from ganger.history.lives import log_subject_of_job
 from ganger.history.read_object_changes import LifecycleChange, ObservedChange, ObservedChangeDescriber
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
@@ -143,6 +144,11 @@ class EventRun:
                 return None if self.change is None else self.change.turn
 
     @property
+    def is_success(self) -> bool:
+        has_ended = self.lifecycle_change is LifecycleChange.ENDED
+        return has_ended and isinstance(self.payloads[0], ev.ObjectObserved) and not self.is_blocking_event
+
+    @property
     def preemptors(self) -> list[Ref]:
         by = [Ref.parse(each.preemptor) for each in self.payloads if isinstance(each, ev.PodEvicted)]
         return by if self.change is None else list(self.change.preemptors)
@@ -180,15 +186,9 @@ class EventRun:
         """Return True if several such events are summarized as a count, like `3 Pods were created`."""
         return self.change is None and self._split_event_type_name is not None
 
-    @property
-    def is_routine(self) -> bool:
-        """Return True for events that accompany every start or end of a job, such as Pod creation."""
-        is_of_parts = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted | ev.Added | ev.Deleted)
-        return is_of_parts or self.lifecycle_change is LifecycleChange.RESUMED
-
     @cached_property
     def similarity_key(self) -> Hashable:
-        """Return a key that is equal for runs that differ only in numbers and names."""
+        """Return a key that is equal for runs that differ only in numbers and names, but not groups."""
         first = self.payloads[0]
         if self.lifecycle_change is not None and self.lifecycle_change is not LifecycleChange.ENDED:
             return self.first.type, self.lifecycle_change
@@ -199,9 +199,12 @@ class EventRun:
                 isinstance(first, ev.PodUpdated) and pod_phase_in(self._pod_updates[-1]),
             )
         words = summarize_event(first, "", self.found) if self.change is None else self.change.text
+        refused: tuple[str, ...] = ()
         if self.found is not None:
             words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
-        return self.first.type, frozenset(each for each in words.split() if not _NUMBER_OR_NAME.search(each))
+            refused = tuple(each.group for each in self.found.groups[1:] if not each.placed)
+        general = frozenset(each for each in words.split() if not _NUMBER_OR_NAME.search(each))
+        return self.first.type, general, refused
 
     @property
     def _pod_updates(self) -> list[ev.PodUpdated]:
@@ -286,7 +289,7 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
     """Group an object's events into runs of similar events, ordered by their first event."""
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
     changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
-    runs: list[EventRun] = []
+    own, runs = log_subject_of_job(Ref.parse(subject)), list[EventRun]()
     in_batch: dict[Hashable, EventRun] = {}
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
     evicted_in: dict[tuple[str, int], EventRun] = {}
@@ -308,7 +311,7 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
         source, result = _source_and_result_keys(payload, findings, change)
         earlier, alike = (
             in_row.get(source),
-            (stored.type, result, generations.generation_of(payload), about == subject),
+            (stored.type, result, generations.generation_of(payload), about == own),
         )
         if earlier is not None and earlier[0] == result:
             run = earlier[1]
@@ -316,7 +319,7 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             run = in_batch[alike]
         else:
             run = in_batch[alike] = EventRun(
-                stored, stored, batch, stored.position, findings, change, about == subject
+                stored, stored, batch, stored.position, findings, change, about == own
             )
             runs.append(run)
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
@@ -367,7 +370,7 @@ def _pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChan
             stage = SUCCEEDED if phase == SUCCEEDED else None
         case ev.PodAdded(node=None) | ev.BindingFailed():
             stage = PENDING
-        case ev.PodAdded() | ev.PodBound() | ev.PodPlaced() | ev.PodAssumed():
+        case ev.PodAdded() | ev.PodBound() | ev.PodPlaced():
             stage = ON_NODE
         case ev.PodDeleted():
             stage = None

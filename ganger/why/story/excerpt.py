@@ -65,7 +65,7 @@ class Excerpt:
                 sorted(
                     {
                         *events,
-                        *descendant_group_events(self.cluster.log, self.ref.subject, self.last_position),
+                        *descendant_group_events(self.cluster, self.ref.subject, self.last_position),
                     }
                 )
             )

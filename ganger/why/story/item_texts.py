@@ -1,9 +1,10 @@
 """Puts a step of a story into words: what happened, how long it took, and what ended it."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from typing import Final
 
+import msgspec
 from msgspec import UNSET
 
 from ganger.domain.findings.codes import Code
@@ -11,7 +12,7 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.ages import format_two_units
-from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
@@ -20,7 +21,7 @@ from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.steps import ADMITTED, GREW, STARTED, StoryStep, UnrefusedWait
+from ganger.why.story.steps import ADMITTED, CHOSEN, GREW, STARTED, StoryStep, UnrefusedWait, key_of_cause
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""
@@ -41,31 +42,32 @@ def build_story_item(
         shown.describe(subject, audience.sees), audience.namespace, audience.sees
     )
     has_findings = step.stage is not None or (
-        shown.is_blocking_event and shown.lifecycle_change is not LifecycleChange.EVICTED
+        shown.is_blocking_event and shown.lifecycle_change is not LifecycleChange.EVICTED and not step.is_late
     )
     findings, details = past.findings_of_step(step) if has_findings else None, ""
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
         are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
-        for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
+        for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, CHOSEN, GREW) else ():
             rivals.merge(past.rivals_during(wait))
         rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
         on_rivals(rivals)
         details = _join_clauses(words, [audience.render(each) for each in rivals.clauses_naming_jobs()])
         if cause is not None and cause.summary and (step.attempt_count or len(words) > _LONGEST_QUOTE):
             words = ": ".join(filter(None, (shown.refusal_reason, audience.render(cause.summary))))
-        text = _wait_text(times, words, rivals, past, audience)
+        lines = _wait_lines(times, words, rivals, past, audience)
     else:
-        text = words + _repetition_clause(shown, runs, len(times), audience)
+        lines = [words + _repetition_clause(shown, runs, len(times), audience)]
         if unrefused := [wait for each in times for wait in each.unrefused]:
             clauses, main = _describe_waits_without_refusal(unrefused, past, audience)
-            text, findings = _join_clauses(text, clauses), findings or main
+            lines, findings = [*lines, *clauses], findings or main
     return StoryItem(
         position=step.first_event.position,
-        time=rfc3339_micro(step.first_event.at),
+        time=rfc3339_micro((past.is_snapshot and _creation_time(step)) or step.first_event.at),
         type=shown.first.type,
         count=sum(len(run.payloads) for run in runs),
-        text=text,
+        text=_join_clauses(lines[0], lines[1:]),
+        lines=tuple(lines) if lines[1:] else UNSET,
         uid=life.uid,
         message=shown.found.shapes[0].message
         if step.attempt_count and shown.found and shown.found.shapes
@@ -73,6 +75,18 @@ def build_story_item(
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
+
+
+def _creation_time(step: StoryStep) -> int | None:
+    """Return the earliest `creationTimestamp` of the objects that a step adds; None if it adds none."""
+    added = (
+        each
+        for each in step.runs[0].payloads
+        if isinstance(each, ev.Added | ev.PodAdded)
+        or (isinstance(each, ev.ObjectObserved) and step.stage is None and not step.runs[0].lifecycle_change)
+    )
+    stamps = (msgspec.json.decode(each.object)["metadata"].get("creationTimestamp") for each in added)
+    return min(map(parse_rfc3339, filter(None, stamps)), default=None)
 
 
 def _may_wait_for_other_jobs(cause: Finding) -> bool:
@@ -87,20 +101,19 @@ def _describe_waits_without_refusal(
 
     Also returns the findings of the final wait, or else of the longest.
     """
-    by_cause: dict[str, list[tuple[UnrefusedWait, list[Finding]]]] = {}
+    by_cause: dict[Hashable, list[tuple[UnrefusedWait, list[Finding]]]] = {}
     findings: list[Finding] = []
     for number, wait in enumerate(waits):
         if number < MAX_MOMENTS or wait is waits[-1]:
             findings = past.earliest_unpruned_findings(past.middle_position(wait), wait.end)
-        by_cause.setdefault(cause.code if (cause := first_blocking_finding(findings)) else "", []).append(
-            (wait, findings)
-        )
+        cause = first_blocking_finding(findings)
+        by_cause.setdefault(cause and key_of_cause(cause), []).append((wait, findings))
 
     def duration_us(wait: UnrefusedWait) -> int:
         return (past.excerpt.end_time if wait.end is None else wait.end.at) - wait.since.at
 
     clauses = []
-    for code, alike in by_cause.items():
+    for alike in by_cause.values():
         last, findings = alike[-1]
         waited = (
             _waited_clause(sum(duration_us(wait) for wait, _ in alike), has_ended=last.end is not None)
@@ -109,7 +122,8 @@ def _describe_waits_without_refusal(
         cause = first_blocking_finding(findings)
         clauses.append(f"{waited}: {audience.render(cause.summary)}" if cause and cause.summary else waited)
         if (
-            code == Code.SCHEDULING_GATES
+            cause
+            and cause.code == Code.SCHEDULING_GATES
             and last.end
             and last.end.type == ev.PodUpdated.__name__
             and not last.is_last
@@ -136,8 +150,10 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audi
     return f" ({again}{f', by {first_few(list(by))}' if by else ''})"
 
 
-def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
-    """Return `waited 6m49s: CAUSE; 3 failed attempts; …`, for one wait or for several that are alike."""
+def _wait_lines(
+    waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience
+) -> list[str]:
+    """Return `waited 6m49s: CAUSE` and further facts, for one wait or for several that are alike."""
     at_least = "at least " if past.may_have_begun_earlier(waits[0]) else ""
     ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
     length = sum(end - wait.first_event.at for end, wait in zip(ends, waits, strict=True))
@@ -150,7 +166,7 @@ def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob
         waited := _waited_clause(length, has_ended=waits[0].end is not None, at_least=at_least)
     ) or attempts:
         clauses += map(audience.render, _describe_wait_end(waits[0], rivals))
-    return _join_clauses(f"{waited}: {cause}" if waited else cause, clauses)
+    return [f"{waited}: {cause}" if waited else cause, *clauses]
 
 
 def _waited_clause(length: int, *, has_ended: bool, at_least: str = "") -> str:
@@ -170,7 +186,7 @@ def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
     changes = [each for each in rivals.changes if each.position > refused]
     newest = max((each.at for each in changes), default=0)
     is_related = wait.attempt_count or wait.end.at - newest <= _LONGEST_REACTION_US
-    if wait.ending not in (STARTED, GREW, ADMITTED) or not changes or not is_related:
+    if wait.ending not in (STARTED, CHOSEN, GREW, ADMITTED) or not changes or not is_related:
         yield (f"then {wait.ending}",)
         return
     amounts: dict[str, Counter[str]] = {}

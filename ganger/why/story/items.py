@@ -12,13 +12,15 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     position: int
     """The log position of the first event."""
     time: str
-    """The time of the first event, in RFC 3339."""
+    """The time of the first event, in RFC 3339. In a snapshot, a creation has its `creationTimestamp`."""
     type: str
     """The type of the first event, such as `GroupAttempted`."""
     count: int
     """How many events the item summarizes."""
     text: str
     """What happened, in words."""
+    lines: tuple[str, ...] | UnsetType = UNSET
+    """The facts of `text`, one by one. Left out if it has only one."""
     uid: str | None = None
     """The uid of the object in whose life this happened. A name that is used again has another uid."""
     message: str | UnsetType = UNSET
@@ -27,6 +29,10 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
     """For a wait or a failure, what `why` finds at that time. Empty if that time was pruned."""
+
+    @property
+    def facts(self) -> tuple[str, ...]:
+        return self.lines or (self.text,)
 
 
 class StoryPage(msgspec.Struct, frozen=True, kw_only=True):

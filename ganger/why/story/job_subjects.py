@@ -1,11 +1,12 @@
 """The objects that a job has ever had: its own, the jobs below it, its Workloads, groups and Pods.
 
 The log has no index by owner. But controllers name what they make after the job. So the objects with its name
-in theirs are read, and their owner references decide. A Pod with another name counts only while it exists,
-or by its group.
+in theirs are read, except those named after another such job, and their owner references decide.
+A Pod with another name counts only while it exists, or by its group.
 """
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -19,11 +20,12 @@ from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.lives import log_subject_of_job
-from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 
 _NAME_PREFIX_LENGTH: Final = 40
 """Controllers cut a long name to fit their suffix. So many characters stay."""
+_COUNT: Final = re.compile(r'"(?:completions|replicas)":(\d+)')
+_ALL: Final = 2**31 - 1
 
 
 class _OwnedObject(NamedTuple):
@@ -82,11 +84,21 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
         WORKLOAD.name,
         *(each.declared.kind.name for each in READERS),
     }
+    own_kind, place = log_subject_of_job(job).partition("/")[0], f"{job.namespace}/"
+    names = {
+        kind: [
+            key.removeprefix(place)
+            for key in log.search_object_keys(kind, part, page=_ALL)
+            if key.startswith(place)
+        ]
+        for kind in sorted({own_kind, *kinds})
+    }
+    others = _other_jobs_with_own_names(cluster, job, names[own_kind])
     subjects = [
-        f"{kind}/{key}"
+        f"{kind}/{place}{name}"
         for kind in sorted(kinds)
-        for key in log.search_object_keys(kind, part, page=PAGE)
-        if key.startswith(f"{job.namespace}/")
+        for name in names[kind]
+        if not _is_named_after(others, name, is_pod=kind == POD.name)
     ]
     for subject, stored in log.events_with_their_subject(subjects, until=log.head().position):
         if stored.type in (f"{subject.partition('/')[0]}Added", ObjectObserved.__name__):
@@ -98,6 +110,35 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
                 yield _OwnedObject(
                     subject, _owner_subjects(metadata, job), group and f"{POD_GROUP.name}/{group}"
                 )
+
+
+def _other_jobs_with_own_names(cluster: Cluster, job: Ref, names: Sequence[str]) -> set[str]:
+    """Return those of `names`, jobs of the same kind, after which no object of `job` can be named.
+
+    The Pod `train-1-x` may have the index 1 of `train`, and `train-worker-0` its role `worker`.
+    """
+    if not (
+        versions := b" ".join(each.line for each in cluster.log.history(log_subject_of_job(job)))
+        .decode()
+        .lower()
+    ):
+        return set()
+    indexes = max(map(int, _COUNT.findall(versions)), default=0)
+
+    def may_be_own(name: str) -> bool:
+        word = name.removeprefix(f"{job.name}-").partition("-")[0]
+        is_known = int(word) < indexes if word.isdecimal() else word in versions
+        return f"{job.name}-".startswith(f"{name}-") or (name.startswith(f"{job.name}-") and is_known)
+
+    return {name for name in names if not may_be_own(name)}
+
+
+def _is_named_after(jobs: Container[str], name: str, *, is_pod: bool) -> bool:
+    """Whether `name` is that of one of `jobs` with a suffix. Kueue also puts the job's kind before it."""
+    stem = name.rpartition("-")[0] if is_pod else name
+    while stem and stem not in jobs and (is_pod or stem.partition("-")[2] not in jobs):
+        stem = stem.rpartition("-")[0]
+    return bool(stem)
 
 
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:

@@ -18,7 +18,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
-from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps
+from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
@@ -37,6 +37,7 @@ class PastJob:
             if cluster.is_observed and is_snapshot_without_history(cluster.state)
             else None
         )
+        self.is_snapshot = self._only_moment is not None
         self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
         self._state: State | None = None
         self._findings: dict[int, list[Finding]] = {}
@@ -119,7 +120,7 @@ class PastJob:
         """Return the findings at the step's start, or soon after, since status reports can lag."""
         for run in step.runs[:3]:
             cause = first_blocking_finding(found := self.findings_at(run.settled))
-            if cause and (cause.code, cause.resource) == step.key:
+            if cause and key_of_cause(cause) == step.key:
                 return found
         return self.earliest_unpruned_findings(
             step.runs[0].settled, step.end if step.stage else step.first_event

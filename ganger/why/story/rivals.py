@@ -9,9 +9,11 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.creation.containers import to_base_units
 from ganger.domain.describing.contention import Contention, find_contested_resource, overtakes
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
@@ -26,6 +28,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.wait import DAEMON_SET
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.outlook.competing_jobs import scarcest_resource
 from ganger.why.story.event_runs import changed_pod_key
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
@@ -69,12 +72,13 @@ class _CapacityUse:
 class Rivals:
     """The other jobs that used the capacity for which a job waited.
 
-    `lengths` has the microseconds of use per job, and `amounts` how much it used. `is_cut_off` means that
-    there may be more jobs.
+    `lengths` has the microseconds of use per job, and `usage` the sum of each amount of `resource` times its
+    microseconds. `is_cut_off` means that there may be more jobs.
     """
 
     lengths: dict[str, int] = field(default_factory=dict)
-    amounts: dict[str, int] = field(default_factory=dict)
+    usage: dict[str, int] = field(default_factory=dict)
+    resource: str = ""
     overtakers: dict[tuple[str, str], None] = field(default_factory=dict)
     changes: list[RoomChange] = field(default_factory=list)
     is_cut_off: bool = False
@@ -87,23 +91,23 @@ class Rivals:
     def merge(self, other: "Rivals") -> None:
         for job, length in other.lengths.items():
             self.lengths[job] = self.lengths.get(job, 0) + length
-            self.amounts[job] = max(self.amounts.get(job, 0), other.amounts[job])
+            self.usage[job] = self.usage.get(job, 0) + other.usage[job]
+        self.resource = self.resource or other.resource
         self.overtakers |= other.overtakers
         self.changes += other.changes
         self.is_cut_off |= other.is_cut_off
 
     def summary_clauses(self) -> Iterator[Phrase]:
-        """Yield how many later jobs started first, and which job had the room longest."""
+        """Yield how many later jobs started first, and which job had the room longest, by GPU-hours."""
         at_least = "at least " if self.is_cut_off else ""
         if self.overtakers:
             yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
         for job in self._jobs_longest_first()[:1]:
             if self.lengths[job] >= SECOND:
                 longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
-                yield (
-                    Ref.parse(job),
-                    f" had the room{longest} ({at_least}{format_two_units(self.lengths[job])})",
-                )
+                hours = self.usage[job] // (3600 * SECOND) if is_gpu(self.resource) else 0
+                used = f"{format_two_units(self.lengths[job])}{f', {hours:,} GPU-hours' if hours > 1 else ''}"
+                yield Ref.parse(job), f" had the room{longest} ({at_least}{used})"
 
     def clauses_naming_jobs(self) -> Iterator[Phrase]:
         for words, jobs in zip(
@@ -113,7 +117,7 @@ class Rivals:
                 yield words, "at least " if self.is_cut_off else "", RefList.of(*jobs)
 
     def _jobs_longest_first(self) -> list[str]:
-        return sorted(self.lengths, key=lambda job: (-self.lengths[job], -self.amounts[job], job))
+        return sorted(self.lengths, key=lambda job: (-self.usage[job], -self.lengths[job], job))
 
 
 def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
@@ -159,7 +163,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     nodes = first.nodes | (last or first).nodes
     uses = [each for each in uses if each.place in nodes and each.job != first.entity]
     others, is_cut_off = _uses_by_owner(cluster, uses, manifests, own_manifest)
-    rivals = _rivals_from_uses(others, until[1], "freed room")
+    rivals = _rivals_from_uses(others, until[1], "freed room", first.resource)
     concerned = {first.entity, *(f"Node/{node}" for node in nodes)}
     rivals.changes += (each for each in changes if each.subject in concerned)
     rivals.is_cut_off = is_cut_off
@@ -199,7 +203,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
     if local is None or local.cluster_queue not in objects.cluster_queues:
         return Rivals()
-    tree, home = QuotaTree(objects), local.cluster_queue
+    tree, home, resource = QuotaTree(objects), local.cluster_queue, scarcest_resource(queued) or ""
     above = set(tree.path_to_root(QuotaNode("ClusterQueue", home)))
     queues = {
         name for name, each in objects.cluster_queues.items() if above & {*tree.path_to_root(each.node)}
@@ -220,7 +224,10 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
                 own_priority=workload.priority,
             )
             job, at = owning_job_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
-            uses.append(_CapacityUse(job, queue, queue == home, at, is_later and queue == home))
+            parts = manifest["status"]["admission"].get("podSetAssignments") or ()
+            amounts = ((each.get("resourceUsage") or {}).get(resource, "0") for each in parts)
+            amount = sum(to_base_units(resource, each) for each in amounts)
+            uses.append(_CapacityUse(job, queue, amount, at, is_later and queue == home))
             open_uses[key] = uses[-1]
 
     for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
@@ -234,7 +241,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
         if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:
             manifest = msgspec.json.decode(seen.object) if isinstance(seen, ev.ObjectObserved) else {}
             track_use(seen.key, manifest, (stored.position, stored.at))
-    return _rivals_from_uses(uses, until[1], "freed quota")
+    return _rivals_from_uses(uses, until[1], "freed quota", resource)
 
 
 def _admitting_cluster_queue(workload: Any) -> str:
@@ -244,17 +251,15 @@ def _admitting_cluster_queue(workload: Any) -> str:
     return "" if "Finished" in true else (status.get("admission") or {}).get("clusterQueue") or ""
 
 
-def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str) -> Rivals:
+def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str, resource: str) -> Rivals:
     """Sum capacity uses, sorted by start, into Rivals. A use that has not ended counts until `end`."""
     by_job: dict[str, list[_CapacityUse]] = {}
     for each in uses:
         by_job.setdefault(each.job, []).append(each)
-    rivals = Rivals()
+    rivals = Rivals(resource=resource)
     for job, job_uses in by_job.items():
-        rivals.lengths[job], rivals.amounts[job] = (
-            _covered_duration(job_uses, end),
-            sum(each.amount for each in job_uses),
-        )
+        rivals.lengths[job] = _covered_duration(job_uses, end)
+        rivals.usage[job] = sum(each.amount * _covered_duration([each], end) for each in job_uses)
         earlier = {each.uid for each in job_uses if not each.is_later}
         rivals.overtakers |= {(job, each.uid): None for each in job_uses if each.uid not in earlier}
         rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in job_uses if each.end)

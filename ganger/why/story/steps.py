@@ -6,8 +6,8 @@ itself. A job also waits while no program refuses it, such as a gang with too fe
 event, so it belongs to the step before it.
 
 Steps in a row that are alike are one step. Of other steps that are alike, the last stands alone and all
-before it are one step. So the length of a story depends on how many different things happened, and not on
-how often.
+before it are one step. So the first and the last round are in their order, and the length of a story depends
+on how many different things happened, not on how often. After the end of a job, nothing is a wait.
 """
 
 from collections.abc import Hashable, Sequence
@@ -17,15 +17,18 @@ from typing import Final, NamedTuple, Protocol
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.findings.phrase import refs_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
+from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.event_runs import ON_NODE, PAUSE_US, PENDING, EventRun
 
 STARTED: Final = "it started"
+CHOSEN: Final = "its nodes were chosen"
 ADMITTED: Final = "it was admitted"
-GREW: Final = "it got more nodes"
+GREW: Final = "more of its Pods got nodes"
 _DELETED: Final = "it was deleted"
 _OTHER_CAUSE: Final = "the cause changed"
 """What can end a wait, among others."""
@@ -55,7 +58,7 @@ class StoryStep:
     """One item of a job's history: events that are shown as one, and their later repetitions.
 
     `stage`, `end` and `ending` are set only for a wait. `unrefused` has the waits without a rejection that
-    follow any other step.
+    follow any other step. `is_late` means that the job had ended before.
     """
 
     key: Hashable
@@ -65,6 +68,7 @@ class StoryStep:
     ending: str = ""
     unrefused: list[UnrefusedWait] = field(default_factory=list)
     repeats: list["StoryStep"] = field(default_factory=list)
+    is_late: bool = False
 
     @property
     def first_event(self) -> StoredEvent:
@@ -89,14 +93,32 @@ def build_steps(
     `deletion` is the event that deleted it. `is_cut` means that the events may stop in the middle of a batch.
     """
     maker, has_ended = _StepMaker(causes), False
+    end = final_event(runs, deletion)
     for run, following in zip_longest(runs, runs[1:]):
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
-        maker.add_run(run)
-        has_ended |= run.first == deletion or run.lifecycle_change is LifecycleChange.ENDED
+        maker.add_run(run, is_late=end is not None and run.first.position > end.position)
+        has_ended |= run.first == end
         if not has_ended and (following is not None or not is_cut):
             maker.record_unrefused_wait(run, following)
     return _fold_repetitions(maker.steps)
+
+
+def final_event(runs: Sequence[EventRun], deletion: StoredEvent | None) -> StoredEvent | None:
+    """Return the event by which the job or object ended for good; None if it has not, or was resumed."""
+    end = None
+    for run in runs:
+        if run.first == deletion or (run.is_of_subject and run.lifecycle_change is LifecycleChange.ENDED):
+            end = end or run.first
+        elif run.is_of_subject and run.lifecycle_change is LifecycleChange.RESUMED:
+            end = None
+    return end
+
+
+def key_of_cause(cause: Finding) -> Hashable:
+    """Return what two waits with the same cause have in common. In a tree, that includes the group."""
+    groups = (each for each in refs_in([cause.summary]) if each.kind in SCHEDULED_KINDS)
+    return cause.code, cause.resource, *groups
 
 
 class _StepMaker:
@@ -108,10 +130,13 @@ class _StepMaker:
         self._wait: StoryStep | None = None
         self._pods: dict[str, str | None] = {}
         self._pending: set[str] = set()
-        self._is_empty_group = False
+        self._has_no_pods = False
+        self._assumed: EventRun | None = None
 
-    def add_run(self, run: EventRun) -> None:
+    def add_run(self, run: EventRun, *, is_late: bool) -> None:
         steps, first = self.steps, run.payloads[0]
+        if isinstance(first, ev.PodAssumed) or run.pod_changes:
+            self._assumed = run if isinstance(first, ev.PodAssumed) else None
         self._track_pod_changes(run)
         if self._wait is not None and (
             ending := _wait_ending_text(self._wait.stage, run, bool(self._pending))
@@ -127,17 +152,14 @@ class _StepMaker:
             announcement = steps.pop()
             if steps and steps[-1].end is announcement.first_event and run.lifecycle_change is not None:
                 steps[-1].ending = _ENDINGS[run.lifecycle_change]
-        is_blocked = run.is_blocking_event and run.lifecycle_change not in (
-            LifecycleChange.EVICTED,
-            LifecycleChange.ENDED,
-        )
+        is_blocked = run.is_blocking_event and not is_late and run.lifecycle_change not in _ENDINGS
         cause = self._causes.cause_of(run) if is_blocked else None
-        if cause is not None or run.is_scheduler_or_queue_refusal:
+        if cause is not None or (run.is_scheduler_or_queue_refusal and not is_late):
             self._add_rejection(run, cause)
         elif steps and steps[-1].stage is None and steps[-1].key == run.similarity_key:
             steps[-1].runs.append(run)
         else:
-            steps.append(StoryStep(run.similarity_key, [run]))
+            steps.append(StoryStep(run.similarity_key, [run], is_late=is_late))
 
     def end_wait(self, end: StoredEvent, ending: str) -> None:
         if self._wait is not None:
@@ -146,8 +168,11 @@ class _StepMaker:
     def record_unrefused_wait(self, run: EventRun, following: EventRun | None) -> None:
         """Record a wait between two event runs if the job lacks nodes or Pods, yet nothing rejects it."""
         is_last = following is None or (following.deletes_or_ends_objects and not run.deletes_or_ends_objects)
-        is_long = following is not None and following.first.at - run.last.at >= PAUSE_US
-        if not ((self._pending or self._is_empty_group) and (is_last or is_long) and self.steps):
+        if self._has_no_pods and following is not None and following.is_success:
+            return  # its Pods have run, but the log does not have them
+        since = run.first if run.is_bookkeeping else run.last  # such a run can span the whole wait
+        is_long = following is not None and following.first.at - since.at >= PAUSE_US
+        if not ((self._pending or self._has_no_pods) and (is_last or is_long) and self.steps):
             return
         if self._wait is not None and self._wait.attempt_count and isinstance(run.payloads[0], _CAN_GATE):
             cause = self._causes.cause_at(run.last.position)
@@ -155,21 +180,26 @@ class _StepMaker:
                 self.end_wait(run.first, _OTHER_CAUSE)
                 if self.steps[-1].stage is not None:
                     self.steps.append(StoryStep(run.similarity_key, [run]))
+        if self._assumed is not None:  # decided is not bound
+            if self.steps[-1].ending == STARTED:
+                self.steps[-1].ending = CHOSEN
+            self.steps.append(StoryStep(self._assumed.similarity_key, [self._assumed]))
+            self._assumed = None
         if self._wait is None and self.steps[-1].stage is None:
             self.steps[-1].unrefused.append(
-                UnrefusedWait(run.last, following.first if following else None, is_last)
+                UnrefusedWait(since, following.first if following else None, is_last)
             )
 
     def _track_pod_changes(self, run: EventRun) -> None:
-        if isinstance(run.payloads[0], ev.PodGroupAdded | ev.CompositePodGroupAdded) and run.is_of_subject:
-            self._is_empty_group = not self._pods
+        if isinstance(run.payloads[0], _CAN_WANT_PODS) and run.is_of_subject:
+            self._has_no_pods = not self._pods
         for change in run.pod_changes:
-            self._pods[change.pod], self._is_empty_group = change.stage, False
+            self._pods[change.pod], self._has_no_pods = change.stage, False
             (self._pending.add if change.stage == PENDING else self._pending.discard)(change.pod)
 
     def _add_rejection(self, run: EventRun, cause: Finding | None) -> None:
         steps, wait = self.steps, self._wait
-        key = run.similarity_key if cause is None else (cause.code, cause.resource)
+        key = run.similarity_key if cause is None else key_of_cause(cause)
         if (
             wait is not None
             and cause is not None
@@ -189,7 +219,8 @@ class _StepMaker:
         steps.append(self._wait)
 
 
-_CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated)
+_CAN_WANT_PODS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded, ev.ObjectObserved)
+_CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated, ev.Deleted)
 _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING_MISSING_GROUP)
 """The events after which a refused gang may not be tried any more, and the causes for that."""
 
@@ -257,8 +288,7 @@ def _fold_repetitions(steps: Sequence[StoryStep]) -> list[StoryStep]:
     distinct = []
     for step in steps:
         first = earliest.setdefault(step.key, step)
-        is_routine = step.main_run.is_routine and not any(each.is_last for each in step.unrefused)
-        if step is first or (step is last[step.key] and not is_routine):
+        if step is first or step is last[step.key]:
             distinct.append(step)
         else:
             first.repeats.append(step)

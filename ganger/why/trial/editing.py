@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Raw, json
 
@@ -41,12 +41,14 @@ from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.why.counterfactuals.search_context import as_user_manifest
-from ganger.worker.batch import Batch
+
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 
 
-def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
+def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edit]:
     """Apply an edit to the batch like a user's API request. Raises Refused if admission rejects it.
 
     Returns equivalent edits that have finished manifests instead of rewrite callbacks. With `at_once`,
@@ -78,14 +80,14 @@ def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]
     return [edit]
 
 
-def _require_stored(batch: Batch, kind: str, key: str) -> Manifest:
+def _require_stored(batch: "Batch", kind: str, key: str) -> Manifest:
     stored = batch.get(kind, key)
     if stored is None:
         raise not_found_error(kind_named(kind), key.rpartition("/")[2])
     return dict(stored)
 
 
-def _rewrite_and_apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
+def _rewrite_and_apply(batch: "Batch", manifest: Manifest, rewrite: Rewrite) -> PutObject:
     rewrite(manifest)
     batch.apply(manifest, namespace=None)
     return PutObject(manifest)

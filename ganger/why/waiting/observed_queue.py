@@ -120,9 +120,12 @@ def with_jobs_and_order_of_kueue(
             lines.setdefault(queue.name if queue else "", []).append(
                 ((is_stopped, order.queue_sort_key(each)), named)
             )
-    for _, line in sorted(lines.items()):
-        rows += (replace(row, place=n) for n, (_, row) in enumerate(sorted(line, key=itemgetter(0)), 1))
-    return replace(listing, waiters=tuple(sorted(rows, key=lambda row: _LANES.index(row.lane))))
+    in_line = (
+        replace(row, place=place)
+        for _, line in sorted(lines.items())
+        for place, (_, row) in enumerate(sorted(line, key=itemgetter(0)), 1)
+    )
+    return replace(listing, waiters=tuple(sorted((*in_line, *rows), key=lambda row: _LANES.index(row.lane))))
 
 
 def _with_observed_queue_state(state: State, waiter: QueuedEntity) -> QueuedEntity:

@@ -183,10 +183,10 @@ def _axe_violations(page: Page) -> list[str]:
 
 
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
-def test_verdict_and_first_remedy_are_visible_without_scrolling_or_scripts(
+def test_verdict_and_cause_or_first_remedy_are_visible_without_scrolling_or_scripts(
     chromium: Browser, url: str, width: int, height: int
 ) -> None:
-    """The height of the phone is what its browser leaves for the page."""
+    """The height of the phone is what its browser leaves for the page. There, the cause comes first."""
     outlooks = {
         WAITING: "cannot start",
         f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0": "cannot start",
@@ -203,16 +203,19 @@ def test_verdict_and_first_remedy_are_visible_without_scrolling_or_scripts(
             assert outlook in verdict.inner_text().lower()
             result = page.locator(".helps li > .faint").first  # it ends the sentence of the remedy
             above, below = verdict.bounding_box(), result.bounding_box()
-            assert above["y"] < below["y"] < height - below["height"], path
+            cause = page.locator(".clauses:visible").bounding_box()
+            assert above["y"] < cause["y"] < min(below["y"], height - 2 * below["height"]), path
+            assert width < 600 or below["y"] < height - below["height"], path
 
 
 def test_further_remedies_unfold_without_scripts(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
-        told = page.request.get(WAITING.replace("/ui/", "/ganger/v1/") + "/why").json()["wouldHelp"]
+        path = "/clusters/queues/ui/namespaces/research/jobs/train"
+        told = page.request.get(path.replace("/ui/", "/ganger/v1/") + "/why").json()["wouldHelp"]
         first = [each for each in told if each["level"] == 1]
         assert 0 < len(first) < len(told)
-        page.goto(WAITING)
+        page.goto(path)
         assert page.locator(".helps li:visible").count() == len(first)
         page.locator(".help summary").click()
         assert page.locator(".helps li:visible").count() == len(told)

@@ -368,7 +368,7 @@ def test_jobs_ahead_from_other_namespaces_are_shown_without_names(api: Api) -> N
     assert (whole["subjects"], whole["rivals"]) == ([f"Pod/{THEIRS}/zzholder"], [f"Pod/{THEIRS}/zzahead"])
     assert (shown["kind"], shown["rivals"]) == ("waitForJobs", ["Pod/(hidden)/(hidden)"])
     page = Page(_request_no_leak(api, secrets, "GET", f"/ui{path}").text)
-    for text in ("it waits its turn, behind 1 job", shown["change"], f"tested alone: {shown['caveat']}"):
+    for text in ("it waits its turn, behind 1 job", shown["change"], "a Pod in another namespace is ahead"):
         assert text in page.text
     assert any("change=addNodes" in link for link in page.links)
     for end in ("/why", "/whatif?change=addNodes", "/whatif?change=waitForJobs"):

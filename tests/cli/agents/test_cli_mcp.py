@@ -234,10 +234,10 @@ def test_whatif_says_whether_a_job_would_start(folder):
         assert agent.ask("pending")["total"] == 0
     assert (alone["namespace"], alone["starts"], with_node["starts"]) == ("ml", False, True)
     assert alone["findings"][0]["code"] == "scheduling.resources"
-    smaller, more_nodes, fewer_gpus = alone["wouldHelp"]
+    in_turn, more_nodes, smaller = alone["wouldHelp"]
+    assert in_turn["change"].startswith("wait: its Pods can run in turn")
     assert smaller["change"].startswith("lower parallelism of Job new from 2 to 1")
     assert more_nodes == {"change": "add a node like n", "proved": True}
-    assert fewer_gpus["change"].startswith("lower the request for nvidia.com/gpu from 8 to 4")
 
 
 def test_quota_tool_for_a_namespace_lists_only_its_own_queues(folder):

@@ -329,6 +329,15 @@ class TestUnknownFields:
         assert [type(value) for value in spec["foo"].values()] == [float, int, float]
         assert spec["containers"][0]["bar"] == [True]
 
+    def test_update_of_a_pod_may_add_unknown_fields_at_any_depth_with_a_warning(self) -> None:
+        objects, pod = Objects(), a_pod(foo=1)
+        objects.create(pod)
+        pod["spec"] |= {"new": 1}
+        pod["spec"]["containers"][0]["deep"] = 2
+        updated = objects.apply(pod)
+        assert (updated.object["spec"]["new"], updated.object["spec"]["containers"][0]["deep"]) == (1, 2)
+        assert 'unknown field "spec.containers[0].deep"' in updated.warnings
+
     def test_each_unknown_field_produces_a_warning(self) -> None:
         assert self.admitted().warnings == (
             'unknown field "metadata.baz"',

@@ -285,7 +285,10 @@ CASES = [
     ),
     *(
         pytest.param(
-            event_for_manifest(bare_manifest(kind), change), f"{kind}/x", summary, id=f"{kind}{change}"
+            event_for_manifest(bare_manifest(kind), change),
+            f"{kind}/x",
+            summary + (": basic" if kind == "CompositePodGroup" else ""),
+            id=f"{kind}{change}",
         )
         for kind in ("CompositePodGroup", "Workload", "PriorityClass", "PodDisruptionBudget", "Namespace")
         for change, summary in (("Added", "created"), ("Updated", "changed"))

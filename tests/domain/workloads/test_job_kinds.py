@@ -117,6 +117,16 @@ def test_template_path_dot_uses_the_role_object_as_pod_template():
     assert SECRET not in str(facts)
 
 
+@pytest.mark.parametrize("phase", [{"token": SECRET}, [SECRET]])
+def test_phase_that_is_no_scalar_is_not_stored(phase):
+    reader = reader_of(kind_with(phase=".status.phase", succeeded={"phases": ["Done"]}))
+    stored = (
+        pick_declared_fields(reader.declared, {**elastic_job("wren", 0), "status": {"phase": each}}).body
+        for each in (phase, "Done")
+    )
+    assert [b'"phase"' in each for each in stored] == [False, True]
+
+
 def test_wildcard_role_path_does_not_store_numbers_found_under_env():
     reader = reader_of(with_role(path=".spec.*", replicas=".PIN"))
     assert (

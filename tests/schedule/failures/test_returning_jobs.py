@@ -45,7 +45,7 @@ def summaries(cluster, job):
 def test_crashed_gang_keeps_its_nodes_and_restarts_after_job_backoff(cluster):
     crash(cluster, cluster.train)
     end = rfc3339(cluster.objects.now + 160 * SECOND)
-    assert f"its nodes are kept until {end}, when the Job controller replaces its Pods" in summaries(
+    assert f"its nodes are kept until {end}, by when the Job controller replaces its Pods" in summaries(
         cluster, cluster.train
     )
     assert decode_state(encode_state(cluster.world.state)).gpu.jobs == cluster.world.state.gpu.jobs
@@ -463,7 +463,7 @@ def test_why_finds_remedy_while_another_gang_keeps_nodes_without_pods(cluster):
     cluster.kubelets.add_node("n5")
     huge = cluster.submit("green/huge", 7)
     delete_pods(cluster, cluster.train)
-    assert any(each.proved for each in answer(cluster, huge).would_help)
+    assert any(each.then_waits for each in answer(cluster, huge).would_help)
     assert "a fault of ganger" not in repr(answer(cluster, huge))
 
 

@@ -348,7 +348,7 @@ def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
     assert told.cause is not None
     assert (
         told.cause.text
-        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 node(s) were unschedulable; "
+        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 whose nodes were unschedulable; "
         "in rack b, b1 is cordoned"
     )
     assert (told.cause.domain, told.cause.resource, told.cause.topology_key) == ("a", "cpu", "rack")

@@ -11,8 +11,10 @@ from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from support.objects.build import node, pod
+from support.objects.job_objects import TEMPLATE, batch_job, owned
 from support.questions.asking import report
-from support.running.observed import observed, refused
+from support.questions.creating import thing
+from support.running.observed import added, observed, refused
 
 NO_GPU = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
@@ -104,6 +106,34 @@ def test_history_route_of_deleted_job_includes_all_its_pods(tmp_path, unread):
         ]
         assert len(client.get(f"{url}?type=PodPlaced").json()["items"]) == 2
         assert client.get(url.replace("tune", "other")).status_code == 404
+
+
+@pytest.mark.parametrize("other", ["tune-1", "tune-9", "tune-more"])
+def test_job_keeps_its_pods_beside_a_job_whose_name_begins_like_theirs(tmp_path, other):
+    jobs = [batch_job(name, completions=2, completionMode="Indexed") for name in ("tune", other)]
+    pods = [
+        owned(thing("Pod", f"{each['metadata']['name']}-1-bcdfg", spec=TEMPLATE["spec"]), each)
+        for each in jobs
+    ]
+    changes = [*added(*jobs, *pods), *({"type": "DELETED", "object": each} for each in pods)]
+    with observed(tmp_path, changes) as cluster:
+        assert Excerpt(cluster, Ref("Job", "team", "tune")).subjects == [
+            "Job/team/tune",
+            "Pod/team/tune-1-bcdfg",
+        ]
+
+
+def test_story_of_a_snapshot_dates_a_creation_by_its_timestamp(tmp_path):
+    job, later = batch_job("tune"), node("n")
+    job["metadata"]["creationTimestamp"], later["metadata"]["creationTimestamp"] = (
+        f"2026-01-0{day}T00:00:00Z" for day in (1, 2)
+    )
+    with observed(tmp_path, added(job, later), listed=True) as cluster:
+        assert (
+            build_story_page(Excerpt(cluster, Ref("Job", "team", "tune")))
+            .items[0]
+            .time.startswith("2026-01-01")
+        )
 
 
 def test_job_history_excludes_unrelated_pod_with_similar_name(excerpt):

@@ -46,6 +46,7 @@ def test_story_lists_replacement_after_the_pod_it_replaces(tmp_path, successor):
         "Pod db-0 bound to n0",
         "Pod db-0 is Failed",
         "Pod db-0 deleted from n0",
+        f"Pod {successor} created",
         f"Pod {successor} bound to n1",
     ]
     assert [each.findings[0].code for each in items if each.findings] == ["startup.rejected"]

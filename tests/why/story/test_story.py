@@ -138,13 +138,37 @@ def test_story_of_composite_includes_its_child_groups_and_pods(world):
     world.apply(*group_with_pods("y", 1, [1], parent="top"), *group_with_pods("stranger", 1, [1]), wait=5)
     assert world.texts("CompositePodGroup/default/top") == [
         "waited 1m, and has run for at least 5s",
-        "created",
-        "2 PodGroups were created (in 2 rounds over 1m)",
-        "3 Pods were created (in 2 rounds over 1m); waited 1m: it has too few Pods",
+        "created: gang, minGroupCount 2",
+        "PodGroup x created: gang, minCount 2",
+        "2 Pods were created; waited 1m: it has too few groups",
+        "PodGroup y created: gang, minCount 1",
+        "Pod y-0 created",
         "3 Pods were bound to n",
     ]
     events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).history_entries()
     assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
+
+
+def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
+    x, y = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xy")
+    world.apply(node("n", cpu="3"), composite("top", 2), *x[:2], *y[:2], wait=60)
+    world.apply(x[2], wait=120)
+    world.apply(y[2], wait=30)
+    world.delete(POD, "x-1", wait=40)
+    facts = (fact for each in world.story("CompositePodGroup/default/top").items for fact in each.facts)
+    assert [each for each in facts if "waited" in each] == [
+        "waited 1m: PodGroup x has too few Pods",
+        "waited 2m: PodGroup y has too few Pods",
+        "waited 30s: Unschedulable: the Pods of PodGroup y do not fit",
+        "has waited at least 40s: PodGroup x has too few Pods",
+    ]
+
+
+def test_the_job_that_had_the_room_longest_goes_by_gpu_hours(world):
+    world.apply(node("n", gpu=9), pod("small", gpu=1), pod("large", gpu=8), wait=1)
+    world.apply(group("g", 1), pod("a", gpu=9, group="g"), wait=3600)
+    world.delete(POD, "large", wait=3600)
+    assert "Pod large had the room longest (1h, 8 GPU-hours)" in world.story().items[-1].facts
 
 
 def test_deleted_composite_still_reports_its_missing_quorum(world):
@@ -152,7 +176,7 @@ def test_deleted_composite_still_reports_its_missing_quorum(world):
     before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
     for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
         world.delete(kind, name)
-    assert "it needs 2" in before
+    assert "top needs 2 groups with a quorum, and has 1" in before
     assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
 
 

@@ -8,7 +8,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX, JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import count_noun
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.workloads.jobs.job_pod_group import (
     GROUP_TEMPLATE,
     SCHEDULING,
@@ -36,13 +36,16 @@ from ganger.domain.workloads.trimming.declaration import (
 )
 
 JOB_SPEC: Final = fields(
-    "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
+    "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy "
+    "backoffLimitPerIndex",
     "managedBy",
+    podFailurePolicy=fields(rules=fields("action", onPodConditions=fields("type status"))),
     scheduling=SCHEDULING,
     template=FieldContent.POD_TEMPLATE,
 )
 
 
+DEFAULT_BACKOFF_LIMIT: Final = 6
 _SUCCEEDED: Final = ("Complete", "SuccessCriteriaMet")
 _FAILED: Final = ("Failed", "FailureTarget")
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
@@ -118,6 +121,23 @@ def _do_pods_need_each_other(spec: ManifestSection) -> bool | None:
     return has_gang or (spec.text("completionMode") == "Indexed" and not is_sweep) or None
 
 
+def _count_survived_evictions(spec: ManifestSection, status: ManifestSection) -> int | None:
+    """Return how many evicted Pods a Job survives; None if no limit is known. A failed index fails it."""
+    for rule in spec.at("podFailurePolicy").items_of("rules"):
+        if any(
+            each.text("type") == DISRUPTION_TARGET and each.text("status") in ("", "True")
+            for each in rule.items_of("onPodConditions")
+        ):
+            if rule.text("action") == "Count":
+                break
+            return None if rule.text("action") == "Ignore" else 0
+    if (per_index := spec.number("backoffLimitPerIndex", None)) == 0:
+        return 0
+    default = DEFAULT_BACKOFF_LIMIT if per_index is None else None
+    limit = spec.number("backoffLimit", default)
+    return None if limit is None else max(limit - status.number("failed", 0), 0)
+
+
 def _count_failed_indexes(status: ManifestSection) -> int:
     """Count the indexes that have used up their backoffLimitPerIndex. They get no more Pods."""
     if (count := count_indexes(status.text("failedIndexes"))) is None:
@@ -169,6 +189,7 @@ class BatchJobReader(JobReader):
             blocked=status.first_true_condition(self.controller, "SchedulingBlocked"),
             failed_pods=status.number("failed", 0),
             pods_need_each_other=_do_pods_need_each_other(spec),
+            evictions_survived=_count_survived_evictions(spec, status),
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:

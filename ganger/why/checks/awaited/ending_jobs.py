@@ -30,8 +30,8 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
         return Ref.parse(pod.subject)
     if job.kind not in REPEATING_KINDS:
         return job
-    *_, run, _ = ownership_index_for(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
-    return run.ref
+    owners = ownership_index_for(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
+    return owners[-2].ref if owners[1:] else job  # a what-if makes the Pods without a run
 
 
 def job_will_end(case: Case, ref: Ref) -> bool:

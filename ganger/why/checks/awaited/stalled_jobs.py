@@ -17,6 +17,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.jobs.readers.batch import DEFAULT_BACKOFF_LIMIT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import container_reports
@@ -37,8 +38,8 @@ _CLEANUP_US: Final = 60 * SECOND
 """The time that controllers get to clean up after a job."""
 _DEADLOCKS: Final = (Code.SCHEDULING_DEADLOCK, Code.CREATION_DEADLOCK)
 _CRASHES: Final = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
-_MANY_RESTARTS: Final = 6
-"""The default backoffLimit of a Job. Up to here, a job that crashes may recover, or fail and so end."""
+_MANY_RESTARTS: Final = DEFAULT_BACKOFF_LIMIT
+"""Up to here, a job that crashes may recover, or fail and so end."""
 
 
 class StalledJob(NamedTuple):

@@ -21,14 +21,15 @@ from ganger.why.checks.common.pod_faults import (
 
 
 class ClaimsNotReadyCheck(Check):
-    """A Pod waits for its volumes or devices.
+    """A Pod waits for its volumes or devices, or for its binding.
 
     - `binding.provisioningFailed`: An unbound PersistentVolumeClaim has the Event `ProvisioningFailed`.
     - `binding.waitsForClaims`: A node was chosen, and the Pod waits for its volumes or devices.
       See docs/reference/volumes-and-devices.md#a-pod-has-a-node-but-still-waits.
+    - `binding.unfinished`: ganger has chosen a node, and nothing keeps it from binding the Pod.
     """
 
-    codes = ("binding.provisioningFailed", "binding.waitsForClaims")
+    codes = ("binding.provisioningFailed", "binding.waitsForClaims", "binding.unfinished")
 
     def run(self, case: Case) -> Iterable[Finding]:
         pods = unbound_pods(case)
@@ -75,6 +76,8 @@ class ClaimsNotReadyCheck(Check):
             awaited = f"{_describe_provisioner(case, chosen)} has yet to create a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
             found = find_binding_blocker(case.state, replace(pod, node=node))
+            if found is None and pod.assumed is not None:
+                return _unfinished_binding_fault(case)
             if found is None or found.waits_for is None:
                 return None
             awaited = f"the binding waits for {found.waits_for}"
@@ -89,6 +92,18 @@ class ClaimsNotReadyCheck(Check):
             ),
             status=Effect.WAITS,
         )
+
+
+def _unfinished_binding_fault(case: Case) -> PodFault:
+    check = "if that lasts, check that ganger schedule runs, and read its log"
+    step = check if case.state.observed is not None else "run the scheduler"
+    return PodFault(
+        "binding.unfinished",
+        "must still be bound",
+        (("ganger has chosen the nodes, and has not finished the bindings",),),
+        untested_remedy(Fix.WAIT, step),
+        status=Effect.WAITS,
+    )
 
 
 def _unbound_claims(case: Case, pod: Pod) -> list[VolumeClaimFacts]:

@@ -2,30 +2,39 @@
 
 import re
 from collections.abc import Iterator
+from typing import Final
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.reporters import kubelet
 from ganger.history.history import newest_event_of
+from ganger.history.observed_preemptions import ObservedPreemption, last_preemption_of_job
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.node_health import stuck_pod_remedies
 from ganger.why.trial.setbacks import is_termination_overdue
 
+_IGNORE_DISRUPTIONS: Final = (
+    "restartPolicy: Never and podFailurePolicy: "
+    "{rules: [{action: Ignore, onPodConditions: [{type: DisruptionTarget}]}]}"
+)
+_FAILS_AFTER_EVICTION_US: Final = 300 * SECOND
+"""The Job controller may count a Pod only after its grace period."""
+
 
 class JobEndedCheck(Check):
     """A job has succeeded or failed, a part of it has failed, or its deadline is over.
 
     - `controller.failed`: The job has failed. The answer begins with what kept its Pods from running, even if
-      they were deleted.
+      they were deleted. If an eviction used up a Job's `backoffLimit`, it names the preemptor.
     - `controller.childFailed`: A part of the job has failed, such as the last Job of a CronJob.
     - `controller.restarts`: A JobSet is restarting, and waits for its old Pods to end.
     - `controller.deadlineExceeded`: The job has exceeded `activeDeadlineSeconds`, which includes waiting
@@ -143,15 +152,37 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
     logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
     phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
+    remedy = Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=() if unplaced else logs)
+    if evicted := _eviction_that_failed(case, part, part.facts.failed if part.facts else None):
+        by = () if evicted.by is None else (" for ", Ref.parse(evicted.by))
+        what = (f"ganger preempted {len(evicted.pods)} of its Pods at {rfc3339(evicted.at)}", *by)
+        clauses[:0] = [
+            what if evicted.is_by_ganger else evicted.phrase,
+            ("each evicted Pod counts as failed",),
+        ]
+        remedy = Remedy(
+            kind=Fix.RESUBMIT,
+            phrase=("submit ", case.job.parts[0].ref, f" again, with {_IGNORE_DISRUPTIONS}"),
+        )
     return Finding(
         code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
         clauses=tuple(clauses),
         said=quote,
-        remedies=(Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=() if unplaced else logs),),
+        remedies=(remedy,),
         results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
+
+
+def _eviction_that_failed(case: Case, part: JobPart, failure: Quoted | None) -> ObservedPreemption | None:
+    """Return the eviction after which a Job exceeded its backoffLimit, unless its policy ignores these."""
+    if failure is None or failure.reason != "BackoffLimitExceeded" or case.shared is not None:
+        return None
+    if case.forked_at is not None or part.facts is None or part.facts.evictions_survived is None:
+        return None
+    found = last_preemption_of_job(case.cluster, case.state, part.ref, case.job.pods)
+    return found if found and -SECOND <= failure.since - found.at <= _FAILS_AFTER_EVICTION_US else None
 
 
 def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:

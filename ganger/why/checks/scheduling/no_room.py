@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.domain.workloads.jobs.reader import ExclusivePlacement
 from ganger.why.case.case import Case
@@ -26,6 +26,7 @@ from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
 from ganger.why.checks.scheduling.unplaced_pods import (
+    blocking_group_of,
     pods_summary_phrase,
     refusal_cause_clauses,
     with_cause_objects_and_resource,
@@ -84,6 +85,12 @@ class PodsDoNotFitCheck(Check):
             pods_summary_phrase(case, number, "does not fit", "do not fit"),
             refusal_cause_clauses(analysis),
         )
+        if group := blocking_group_of(case, analysis.cause):
+            who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
+            if group.kind == POD_GROUP and not case.state.forest.has_quorum(group):
+                summary = (who, " has too few Pods")
+            elif who != "it":
+                summary = ("the Pods of ", who, " do not fit")
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code

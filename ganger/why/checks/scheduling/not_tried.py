@@ -8,10 +8,10 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.kube.wording import count_noun, first_few
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
@@ -20,7 +20,12 @@ from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
-from ganger.why.checks.scheduling.unplaced_pods import create_missing_objects_remedies, pods_summary_phrase
+from ganger.why.checks.scheduling.unplaced_pods import (
+    blocking_group_of,
+    create_missing_objects_remedies,
+    pods_summary_phrase,
+)
+from ganger.why.explaining.analysis import RootCause
 
 
 class NotAttemptedCheck(Check):
@@ -121,6 +126,9 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         summary = pods_summary_phrase(case, gated or waiting, "has scheduling gates", "have scheduling gates")
         if isinstance(case.record, Pod) and case.ref.kind == POD.name and not case.record.spec.gates:
             summary = ("another Pod of its gang has scheduling gates",)
+        group = blocking_group_of(case, unit.logged_analysis.cause)
+        if group and group.subject != case.ref.subject:
+            summary = (Ref.parse(group.subject), " has Pods with scheduling gates")
         whole = () if entity.is_pod else ((stands,),)
         finding = _not_tried_finding(
             unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {first_few(gates)}",)
@@ -132,8 +140,32 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
         lacks = pods_summary_phrase(case, waiting, "lacks a claim", "lack a claim")
         finding = _not_tried_finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *(below or ((stands,),)))
         return replace(finding, remedies=create_missing_objects_remedies(cause))
+    if cause is not None and (group := blocking_group_of(case, cause)) is not None:
+        return _tree_without_quorum_finding(case, unit, group, cause)
     finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
     return _explain_minimum_above_job_size(case, unit, finding)
+
+
+def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group, cause: RootCause) -> Finding:
+    """Name the group that lacks members, and then what its root lacks by that."""
+    state = case.state
+
+    def describe(each: Group) -> Phrase:
+        if each.kind == POD_GROUP:
+            needs, has = count_noun(each.min_count, "Pod"), state.members_of(each.key).created_count
+        else:
+            needs, has = (
+                f"{count_noun(each.min_count, 'group')} with a quorum",
+                state.forest.count_ready_children(each.key),
+            )
+        return Ref.parse(each.subject), f" needs {needs}, and has {has}"
+
+    who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
+    summary = (who, f" has too few {'Pods' if group.kind == POD_GROUP else 'groups'}")
+    above = [describe(root)] if (root := state.group_of(cause.path[0])) and root is not group else []
+    return _not_tried_finding(
+        unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
+    )
 
 
 def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: Finding) -> Finding:

@@ -104,9 +104,9 @@ class OwnReservationCheck(Check):
 
 def _replacement_backoff_finding(case: Case, reservation: Reservation, replaced_us: int) -> Finding:
     # With a limit for each index, the backoff is for each index, too. The policy knows only its upper bound.
-    per_index = any(
-        "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
-    )
+    # An older log does not have that limit, so any Indexed Job may have one.
+    specs = ((part.manifest or {}).get("spec", {}) for part in case.job.parts)
+    per_index = any(each.get("completionMode") == "Indexed" for each in specs)
     when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
     lost = f"it has lost {count_noun(reservation.expected_pods, 'Pod')} since {rfc3339(reservation.since_us)}"
     nodes = first_few(compress_names(reservation.nodes))

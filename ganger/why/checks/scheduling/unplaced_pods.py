@@ -13,7 +13,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
@@ -88,6 +88,14 @@ def pods_summary_phrase(case: Case, number: int, one: str, many: str) -> Phrase:
             f"{by_count(number, one, many)}"
         ),
     )
+
+
+def blocking_group_of(case: Case, cause: RootCause | None) -> Group | None:
+    """Return the group that blocks a tree; None if there is no tree, or only one that ganger has made."""
+    group = (
+        case.state.group_of(cause.path[-1]) if cause and cause.path and "Group/" in cause.path[-1] else None
+    )
+    return group if group and not group.foreign and (group.parent or group.kind != POD_GROUP) else None
 
 
 def describe_pending_if_same_role(job: JobView, number: int) -> str:

@@ -1,0 +1,92 @@
+"""A tree of groups as the terminal and the page show it: equal siblings share a line."""
+
+from collections.abc import Hashable, Iterator
+from typing import Final, NamedTuple
+
+from msgspec import UNSET
+
+from ganger.domain.describing.figures import TreeNode
+from ganger.domain.kube.wording import by_count
+from ganger.why.answer.detail_lines import needed_members_text
+from ganger.why.answer.explanation import Explanation
+
+MAX_OTHER_GROUPS: Final = 8
+"""Below each group, so many kinds of groups are shown that neither block nor were asked about."""
+
+
+class FoldedGroup(NamedTuple):
+    """A group that stands for `alike` more equal siblings. `hidden` of its children are left out.
+
+    `is_on_path` means that it blocks, or is above the group that `blocks`.
+    """
+
+    node: TreeNode
+    depth: int
+    alike: int
+    children: "tuple[FoldedGroup, ...]"
+    hidden: int
+    is_on_path: bool
+    blocks: bool
+
+    @property
+    def name(self) -> str:
+        return self.node.group.rpartition("/")[2]
+
+    @property
+    def more_text(self) -> str:
+        return f" and {self.alike} more like it" if self.alike else ""
+
+    @property
+    def counts_text(self) -> str:
+        """Text such as `needs 2 groups, has 2, 1 with a quorum` or `needs 4 Pods, has 4, 3 fit`."""
+        node = self.node
+        parts = [f"needs {needed_members_text(node)}", f"has {node.created}"]
+        if node.ready is not UNSET and node.ready < node.created:
+            parts.append(f"{node.ready} with a quorum")
+        if self.blocks and node.reason.endswith("scheduling gates"):
+            parts.append(f"{node.reason.split()[0]} with scheduling gates")
+        if node.scheduled:
+            parts.append(f"{node.scheduled} {'on nodes' if node.ready is UNSET else 'started'}")
+        if node.placeable is not None:
+            fit = f"{node.placeable} {by_count(node.placeable, 'fits', 'fit')}"
+            parts.append("not tried" if node.reason == "not tried" else fit)
+        return ", ".join(parts)
+
+    def with_descendants(self) -> "Iterator[FoldedGroup]":
+        yield self
+        for child in self.children:
+            yield from child.with_descendants()
+
+
+def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup | None:
+    """Fold the answer's tree. The blocking group, the one asked about and their ancestors always stand alone.
+
+    `most` limits the kinds of other groups below each group. Those that fall short are kept first.
+    """
+    path, asked = () if answer.cause is None else answer.cause.path, answer.group or answer.object.subject
+
+    def stands_alone(node: TreeNode) -> bool:
+        return node.group in path or node.group == asked or any(map(stands_alone, node.children))
+
+    def fold(node: TreeNode, depth: int, alike: int) -> FoldedGroup:
+        kinds: dict[Hashable, list[TreeNode]] = {}
+        for child in node.children:
+            kinds.setdefault(child.group if stands_alone(child) else _shape_of(child), []).append(child)
+        others = [key for key, equal in kinds.items() if not stands_alone(equal[0])]
+        others.sort(key=lambda key: _has_enough(kinds[key][0]))
+        hidden = sum(len(kinds.pop(key)) for key in others[most:])
+        children = tuple(fold(equal[0], depth + 1, len(equal) - 1) for equal in kinds.values())
+        return FoldedGroup(
+            node, depth, alike, children, hidden, node.group in path, (node.group,) == path[-1:]
+        )
+
+    return None if answer.tree is None else fold(answer.tree, 0, 0)
+
+
+def _has_enough(node: TreeNode) -> bool:
+    return node.scheduled + (node.created if node.placeable is None else node.placeable) >= node.min_count
+
+
+def _shape_of(node: TreeNode) -> Hashable:
+    counts = node.min_count, node.created, node.scheduled, node.ready, node.placeable
+    return node.group.partition("/")[0], node.policy, counts, node.reason, *map(_shape_of, node.children)

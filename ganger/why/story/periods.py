@@ -1,0 +1,132 @@
+"""The periods in which a job waited and ran, and the sentence about them that opens its story.
+
+A gang runs while it has Pods on nodes. Another job runs only while none of its Pods is pending, as in a
+report. Neither runs while containers cannot start. It waits if it does not run while it has pending Pods,
+has no Pods yet, or is in a wait of its story. A Pod whose node is chosen is pending until it is bound.
+All times are those of the log.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby, pairwise
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.finding import Stage
+from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.times import SECOND
+from ganger.history.lives import ObjectLife
+from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
+from ganger.why.story.steps import StoryStep, final_event
+
+_HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
+_SEEN_LATE_US: Final = 5 * SECOND
+"""An object that is so much older than its first event was created while the log did not follow it."""
+
+
+class Period(NamedTuple):
+    """A time in which a job's Pods do not change. `is_partial` means that only some of them had nodes."""
+
+    since: int
+    until: int
+    runs: bool = False
+    waits: bool = False
+    has_nodes: bool = False
+    is_partial: bool = False
+
+    @property
+    def length(self) -> int:
+        return max(self.until - self.since, 0)
+
+
+def periods_of(
+    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
+) -> Iterator[Period]:
+    """Yield the periods of a life until `now`. If the job has ended, the last one is empty, at its end."""
+    end, levels = final_event(runs, life.deletion), Counter[str]()
+    until = now if end is None else end.at
+    deltas = sorted(each for each in _counter_deltas_over_time(life, runs, steps) if each[0] <= until)
+    moments = [(at, list(changes)) for at, changes in groupby(deltas, lambda each: each[0])]
+    for (at, changes), (following, _) in pairwise([*moments, (until, [])]):
+        for _, name, step in changes:
+            levels[name] += step
+        has_nodes = levels[ON_NODE] > 0
+        is_partly_placed = has_nodes and levels[PENDING] > 0
+        is_running = has_nodes and not levels[_CANNOT_START] and (is_gang or not is_partly_placed)
+        is_short = has_nodes and levels[ON_NODE] + levels[SUCCEEDED] < levels[_MINIMUM]
+        is_waiting = not is_running and any(levels[each] for each in (PENDING, _HELD_BACK, _CANNOT_START))
+        yield Period(at, following, is_running, is_waiting, has_nodes, is_partly_placed or is_short)
+    if end is not None:
+        yield Period(until, until)
+
+
+def summarize_periods(life: ObjectLife, runs: Sequence[EventRun], periods: Sequence[Period]) -> str:
+    """Return a sentence such as `waited 9d19h, and ran for 3m5s`."""
+    waited, ran = (
+        sum(each.length for each in periods if each.waits),
+        sum(each.length for each in periods if each.runs),
+    )
+    partly, last = sum(each.length for each in periods if each.is_partial), [Period(0, 0), *periods][-1]
+    starts, is_off_nodes = 0, True
+    for each in periods:
+        starts += each.runs and is_off_nodes
+        is_off_nodes = not each.has_nodes or (is_off_nodes and not each.runs)
+    late = life.events[0].at - (life.created or life.events[0].at)
+    if late >= _SEEN_LATE_US and waited + ran < SECOND:
+        return "waits" if last.waits else "runs" if last.runs else "neither waits nor runs"
+    was_bound = any(each.stage == ON_NODE for run in runs for each in run.pod_changes)
+    starts = starts or (was_bound and not (partly or last.waits))
+    text = _describe_wait_and_run(waited, ran, starts, is_running=last.runs, is_waiting=last.waits)
+    if partly >= max(SECOND, (waited + ran) // 10):
+        text += f"; for {format_two_units(partly)}, only some of its Pods had nodes"
+    if late >= _SEEN_LATE_US:
+        text = text.removeprefix("started at once, and ")
+        return f"{text}; the log lacks its first {format_two_units(late)}"
+    return text
+
+
+def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
+    wait, run = format_two_units(waited), format_two_units(ran)
+    if not starts:
+        if is_waiting:
+            return f"has waited at least {wait}" if waited >= SECOND else "waits"
+        return f"waited {wait}, and never started" if waited >= SECOND else "never started"
+    first = f"waited {wait}" if waited >= SECOND else "started at once"
+    if is_running and ran < SECOND:
+        return f"{first}, and runs"
+    run = f"at least {run}" if is_running else run
+    length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
+    if is_waiting:
+        return f"ran {length}, and waits again; it has waited at least {wait} in all"
+    return f"{first}, and {'has run' if is_running else 'ran'} {length}"
+
+
+def _counter_deltas_over_time(
+    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep]
+) -> Iterator[tuple[int, str, int]]:
+    """Yield (time, counter, delta) for the numbers of Pods in each state and of waits, and for minCount."""
+    stages: dict[str, str | None] = {}
+    pods = sorted(change for run in runs for change in run.pod_changes)
+    minimum = 0
+    for run in runs:
+        if run.new_minimum is not None:
+            yield run.first.at, _MINIMUM, run.new_minimum - minimum
+            minimum = run.new_minimum
+    for _, at, pod, stage in pods:
+        if stage is None and stages.get(pod) == SUCCEEDED:
+            continue
+        for name, step in ((stages.get(pod), -1), (stage, 1)):
+            if name is not None and stages.get(pod) != stage:
+                yield at, name, step
+        stages[pod] = stage
+    if pods:
+        yield from ((life.events[0].at, _HELD_BACK, 1), (pods[0][1], _HELD_BACK, -1))
+    for each in (one for step in steps for one in (step, *step.repeats)):
+        periods = [(one.since.at, one.end, _HELD_BACK) for one in each.unrefused]
+        if each.stage is not None:
+            periods.append(
+                (each.first_event.at, each.end, _CANNOT_START if each.stage is Stage.STARTUP else _HELD_BACK)
+            )
+        for since, end, name in periods:
+            yield since, name, 1
+            if end is not None:
+                yield end.at, name, -1

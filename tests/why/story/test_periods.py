@@ -1,0 +1,101 @@
+"""The waits and runs of a job do not overlap, end with the job, and have the times of the report."""
+
+from itertools import accumulate, pairwise
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.report.projection import build_projection
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.past_job import PastJob
+from ganger.why.story.periods import periods_of
+from ganger.why.story.story import build_story_page
+from support.objects.build import node, pod
+from support.running.observed import observed
+from support.suite.rounds import rounds
+
+START_S = 1_767_225_600
+OWNER = {"apiVersion": "batch/v1", "kind": "Job", "name": "train", "uid": "job", "controller": True}
+STAGES = ("created", "resumed", "has Pods", "refused", "runs")
+
+
+def condition(kind, status, at, reason=""):
+    return {"type": kind, "status": status, "lastTransitionTime": at, "reason": reason, "message": reason}
+
+
+def job_changes(gaps, is_suspended, reached, ending):
+    """A Job that passes the first `reached` STAGES, then has the condition `ending`, and a late Event."""
+    times = [rfc3339((START_S + each) * SECOND) for each in accumulate(gaps)]
+    created, resumed, made, refused, bound, ended, late, last = times
+    template = {"spec": pod("x", gpu=1, restartPolicy="Never")["spec"]}
+
+    def job(*conditions, suspend=False):
+        metadata = {"name": "train", "namespace": "default", "uid": "job", "creationTimestamp": created}
+        spec = {"parallelism": 2, "completions": 2, "suspend": suspend, "template": template}
+        fields = {"metadata": metadata, "spec": spec, "status": {"conditions": conditions}}
+        return {"apiVersion": "batch/v1", "kind": "Job", **fields}
+
+    def pods(status, **spec):
+        for each in (pod(f"train-{n}", gpu=1, restartPolicy="Never", **spec) for n in range(2)):
+            identity = {
+                "uid": each["metadata"]["name"],
+                "creationTimestamp": made,
+                "ownerReferences": [OWNER],
+            }
+            yield {**each, "metadata": each["metadata"] | identity, "status": status}
+
+    def machine(name, at):
+        found = node(name, gpu=8)
+        return {**found, "metadata": found["metadata"] | {"creationTimestamp": at}}
+
+    ready = [condition(each, "True", bound) for each in ("PodScheduled", "Ready")]
+    no_room = condition("PodScheduled", "False", refused, "Unschedulable")
+    steps = [
+        ("ADDED", [machine("n", created), job(suspend=is_suspended)]),
+        ("MODIFIED", [job(condition("Suspended", "False", resumed))] * is_suspended),
+        ("ADDED", pods({"phase": "Pending"})),
+        ("MODIFIED", pods({"phase": "Pending", "conditions": [no_room]})),
+        ("MODIFIED", pods({"phase": "Running", "startTime": bound, "conditions": ready}, node="n")),
+    ][:reached]
+    if ending:
+        event = {"apiVersion": "v1", "kind": "Event", "type": "Warning", "reason": ending, "message": "over"}
+        event |= {"involvedObject": {**OWNER, "namespace": "default"}, "lastTimestamp": late}
+        event["metadata"] = {"name": "train.1", "namespace": "default", "uid": "event"}
+        steps.append(("MODIFIED", [job(condition(ending, "True", ended, "DeadlineExceeded"))]))
+        steps += [("DELETED", pods({}))] * (reached > 2)
+        steps.append(("ADDED", [event]))
+    steps.append(("ADDED", [machine("last", last)]))
+    return [{"type": change, "object": each} for change, objects in steps for each in objects]
+
+
+@pytest.mark.slow
+@settings(max_examples=rounds(15, ci=40, full=400), deadline=None)
+@given(
+    st.lists(st.sampled_from([0, 1, 4, 90, 4000]), min_size=8, max_size=8),
+    st.booleans(),
+    st.integers(1, len(STAGES)),
+    st.sampled_from(["", "Failed", "Complete"]),
+)
+@example([0, 0, 1, 1, 0, 4, 4, 90], False, 4, "Failed")
+def test_periods_follow_each_other_and_match_the_report(
+    tmp_path_factory, gaps, is_suspended, reached, ending
+):
+    ending = ending if reached == len(STAGES) else ending and "Failed"
+    changes = job_changes(gaps, is_suspended, reached, ending)
+    with observed(tmp_path_factory.mktemp("periods"), changes) as cluster:
+        excerpt = Excerpt(cluster, Ref("Job", "default", "train"))
+        (life,), now = excerpt.object_lifetimes, excerpt.end_time
+        runs, steps = PastJob(excerpt).runs_and_steps_of(life, 0)
+        periods = list(periods_of(life, runs, steps, now, is_gang=False))
+        story, (row,) = build_story_page(excerpt), build_projection(cluster).jobs
+    assert all(one.until <= other.since for one, other in pairwise(periods))
+    assert not any(each.runs and each.waits for each in periods)
+    end = now if row.ended is None else row.ended
+    assert all(row.created <= each.since <= each.until <= end for each in periods)
+    assert sum(each.length for each in periods if each.waits) == sum(row.lifecycle.wait_durations(now))
+    assert sum(each.length for each in periods if each.runs) == end - (row.started or end)
+    if ending:
+        assert not any("at least" in each for each in (story.summary, *(one.text for one in story.items)))
