@@ -5,6 +5,7 @@ each job that has become needless is left out.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Final
 
@@ -65,7 +66,9 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
 
     for_quota = _jobs_freeing_quota(findings)
     if for_quota and is_enough(for_quota):
-        return verify_wait_for(minimal_subset(for_quota, is_enough, len(for_quota)) or for_quota)
+        with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
+            for_quota = minimal_subset(for_quota, is_enough, len(for_quota)) or for_quota
+        return verify_wait_for(for_quota)
     rest = case.after_edits(wait_for_jobs_remedy(case, for_quota).edits) if for_quota else case
     node_remedy = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
     for_nodes = () if node_remedy is None else tuple(map(Ref.parse, node_remedy.subjects))

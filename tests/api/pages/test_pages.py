@@ -116,7 +116,7 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
 def test_gang_page_shows_the_cause_above_the_wait_time(api: Api, name: str, gang: str, said: str) -> None:
     text = _page(api, f"{_import_incident(api, name)}/namespaces/{gang}").text
     assert text.index(said) < text.index("waiting, since")
-    assert ("ray-learner decided it" in text) == (name == "part-too-big")
+    assert ("ray-learner blocks" in text) == (name == "part-too-big")
 
 
 @pytest.mark.slow
