@@ -33,6 +33,7 @@ def measure() -> list[Row]:
         Row("P132", "`why` for a gang of 2,000 Pods on 250 full nodes", "200 Pods", gang, THE_COST),
         Row("P133", "`whatif -f` with 500 Jobs that fit", "250 Jobs", _whatif_growth(64), THE_COST),
         Row("P134", "`whatif -f` with 500 Jobs that wait", "250 Jobs", _whatif_growth(0), THE_COST),
+        Row("P135", "`whatif -f` with 400 Jobs and a ResourceQuota", "no quota", _quota_cost(), THE_COST),
     ]
 
 
@@ -73,6 +74,18 @@ def _whatif_growth(free_nodes: int) -> float:
         whatif = GANGER, "whatif", "--from", cluster, "--deadline", "600", "-f"
         start_s, small_s, large_s = _median_cpu([(*whatif, file) for file in files])
     return (large_s - start_s) / (small_s - start_s)
+
+
+def _quota_cost() -> float:
+    nodes = [node(f"free-{number}", cpu=96, memory="1Ti", gpu=8) for number in range(64)]
+    jobs = [plain_job(f"new-{number}", 0, None)[0] | {"status": {}} for number in range(400)]
+    metadata, hard = {"name": "gpus", "namespace": TEAM}, {"requests.nvidia.com/gpu": "1000"}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata, "spec": {"hard": hard}}
+    with TemporaryDirectory() as folder:
+        clusters = [_saved(Path(folder, f"{len(each)}.json"), each) for each in (nodes, [*nodes, quota])]
+        whatif = GANGER, "whatif", "-f", _saved(Path(folder, "jobs.json"), jobs), "--deadline", "600"
+        without_s, with_s = _median_cpu([(*whatif, "--from", each) for each in clusters])
+    return with_s / without_s
 
 
 def _saved(file: Path, objects: Iterable[Manifest]) -> str:

@@ -63,7 +63,7 @@ POD_GROUP = Kind(
     versions=("v1beta1", "v1alpha3"),
     plural="podgroups",
     short=("pg",),
-    converted=("v1alpha2",),
+    converted=("v1alpha2", "v1"),
 )
 COMPOSITE_POD_GROUP = Kind(
     name="CompositePodGroup",
@@ -79,7 +79,7 @@ WORKLOAD = Kind(
     versions=("v1beta1", "v1alpha3"),
     plural="workloads",
     short=("wl",),
-    converted=("v1alpha2", "v1alpha1"),
+    converted=("v1alpha2", "v1alpha1", "v1"),
 )
 PRIORITY_CLASS = Kind(
     name="PriorityClass",

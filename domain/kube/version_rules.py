@@ -8,7 +8,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 OLDEST: Final = 35
 NEWEST: Final = 38
 DEFAULT: Final = 37
-"""Minor versions. DEFAULT is for simulated clusters, and for logs that name no version."""
+"""Minor versions. DEFAULT is for simulated clusters, and for files and logs that show no version."""
 
 Evidence: TypeAlias = Literal["notRecorded", "none", "server", "apiVersions", "kubelets"]
 
@@ -29,18 +29,18 @@ class ClusterVersion(NamedTuple):
 
     @property
     def minor_of_applied_rules(self) -> int:
-        """The supported Kubernetes minor version closest to the cluster's; the newest if that is unknown.
-
-        A log that records no version gets `DEFAULT`.
-        """
-        if self.evidence == "notRecorded":
-            return DEFAULT
-        return min(max(self.minor or NEWEST, OLDEST), NEWEST)
+        """The supported Kubernetes minor version closest to the cluster's; `DEFAULT` if that is unknown."""
+        return min(max(self.minor or DEFAULT, OLDEST), NEWEST)
 
     @property
     def empty_label_is_domain(self) -> bool:
         """Whether nodes with an empty label are a topology domain. Source: k8s.io/api, TopologyConstraint."""
         return self.minor_of_applied_rules < 38
+
+    @property
+    def preemption_respects_empty_selector(self) -> bool:
+        """Whether a budget that selects all Pods counts. Source: FilterVictimsWithPDBViolation."""
+        return self.minor_of_applied_rules >= 38
 
     @property
     def description(self) -> str:

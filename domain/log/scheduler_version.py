@@ -23,6 +23,7 @@ RULES = 5
    A resource is a GPU by the words in its name, and the partitions of AMD are GPUs.
 5: under the policy `gpu`, the declaration of its kind says whether a job will replace its Pods.
    A job that loses Pods keeps its room, its wait and the pause of its preemption.
+   On Kubernetes 1.38, preemption respects a PodDisruptionBudget with an empty selector.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

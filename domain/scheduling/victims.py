@@ -97,8 +97,10 @@ def pod_or_group_subject_of(state: State, unit: DisruptionUnit) -> str:
 
 
 def budget_allowances(state: State) -> Allowances:
-    """Each PodDisruptionBudget, with the number of disruptions that it still allows."""
-    return [(budget, allowed_disruptions(budget, state.pods)) for budget in state.budgets.values()]
+    """Each PodDisruptionBudget that preemption respects, with the disruptions that it still allows."""
+    counts_empty = state.observed is not None and state.observed.version.preemption_respects_empty_selector
+    budgets = (each for each in state.budgets.values() if each.selector or counts_empty)
+    return [(budget, allowed_disruptions(budget, state.pods)) for budget in budgets]
 
 
 def count_budget_violations(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str, int]:

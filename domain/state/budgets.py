@@ -21,7 +21,7 @@ class ObservedBudgetStatus(msgspec.Struct, frozen=True, gc=False, array_like=Tru
 
 
 class DisruptionBudget(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A PodDisruptionBudget. A selector without requirements protects no Pod.
+    """A PodDisruptionBudget. An empty selector selects all Pods of its namespace, and None selects none.
 
     `min_available` and `max_unavailable` are counts, or percentages such as `50%`.
     """
@@ -37,7 +37,7 @@ class DisruptionBudget(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return self.key.partition("/")[0]
 
     def protects(self, pod: Pod) -> bool:
-        if not self.selector or pod.namespace != self.namespace:
+        if self.selector is None or pod.namespace != self.namespace:
             return False
         return selects_labels(self.selector, dict(pod.labels))
 

@@ -38,7 +38,7 @@ _MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The lists that a strategic patch merges, each with the field that names its items."""
 _GENERATED_LETTERS: Final = 5
-_REFUSALS: Final = frozenset({400, 403, 404, 405, 413, 422})
+_REFUSALS: Final = frozenset({400, 401, 403, 404, 405, 413, 422})
 """With any other status, such as that for a webhook that is down, the server has not judged the manifest."""
 _OF_STORAGE: Final = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
 _MISSING_RIGHT: Final = re.compile(
@@ -152,6 +152,20 @@ class ServerRefusal(NamedTuple):
     status: int
     message: str
 
+    @property
+    def is_verdict(self) -> bool:
+        """Whether the server has judged the object. It has not if a webhook is down, or has no dry run."""
+        return self.status in _REFUSALS and "does not support dry run" not in self.message
+
+    @property
+    def missing_right_clause(self) -> str:
+        """Names the right that the user lacks; empty if that is not the reason."""
+        if not (right := _MISSING_RIGHT.match(self.message)):
+            return ""
+        resource = ".".join(filter(None, right.group("plural", "group")))
+        place = f"in namespace {right['namespace']}" if right["namespace"] else "in the cluster"
+        return f"the dry run needs the right to {right['verb']} {resource} {place}"
+
     def why_apply_may_succeed(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
         """Explain why a real apply may succeed though the dry run failed; else raise BadRequest.
 
@@ -161,10 +175,8 @@ class ServerRefusal(NamedTuple):
         shown = (
             f"status {self.status}; its message is not shown for a Secret" if is_secret(self.ref) else message
         )
-        if right := _MISSING_RIGHT.match(message):
-            resource = ".".join(filter(None, right.group("plural", "group")))
-            place = f"in namespace {right['namespace']}" if right["namespace"] else "in the cluster"
-            return f"the dry run needs the right to {right['verb']} {resource} {place}"
+        if self.missing_right_clause:
+            return self.missing_right_clause
         for each in earlier if re.search(r"(not|was) found", message) else ():
             kind, name = each["kind"], each["metadata"].get("name")
             if name and kind.lower() in message.lower() and re.search(rf'[" ]{re.escape(name)}[" ]', message):
@@ -173,7 +185,7 @@ class ServerRefusal(NamedTuple):
             deletes or any(each["kind"] == "ResourceQuota" for each in earlier)
         ):
             return f"a dry run sees the quota as it is before the change: {shown}"
-        if self.status not in _REFUSALS or "does not support dry run" in message:
+        if not self.is_verdict:
             return f"the dry run failed: {shown}"
         raise _refusal_error(self.ref, shown)
 

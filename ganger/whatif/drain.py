@@ -14,7 +14,6 @@ from msgspec import Raw
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.node_selectors import selects_labels
 from ganger.domain.kube.taints import NO_EXECUTE, format_taint, is_taint_tolerated
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count
@@ -70,9 +69,7 @@ class Drain:
         }
         self._ignored = len(pods) - len(self._left)
         self._budgets = {
-            pod.key: [
-                key for key, budget in sorted(fork.state.budgets.items()) if _budget_covers_pod(budget, pod)
-            ]
+            pod.key: [key for key, budget in sorted(fork.state.budgets.items()) if budget.protects(pod)]
             for pod, _ in pods
             if pod.key in self._left
         }
@@ -214,15 +211,8 @@ def _controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | No
     return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)
 
 
-def _budget_covers_pod(budget: DisruptionBudget, pod: Pod) -> bool:
-    """Return True if `budget` selects `pod`. Unlike in preemption, an empty selector selects all."""
-    if budget.selector is None or pod.namespace != budget.namespace:
-        return False
-    return selects_labels(budget.selector, dict(pod.labels))
-
-
 def _pods_covered_by_budget(budget: DisruptionBudget, state: State) -> list[Pod]:
-    return [pod for pod in state.pods.values() if _budget_covers_pod(budget, pod) and not pod.terminal]
+    return [pod for pod in state.pods.values() if budget.protects(pod) and not pod.terminal]
 
 
 def _healthy_pod_count(budget: DisruptionBudget, state: State) -> int:

@@ -18,6 +18,7 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork, has_quota_reserved, simulate_kueue_cycles
+from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submissions import KueueAdmissionDecision, Submission, job_manifests_among, submit_job
 from ganger.worker.batch import RequestOutcome
 
@@ -50,8 +51,10 @@ class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):
 class AdmissionComparison:
     """Compares Kueue's decisions in two forks after a change. Raises BadRequest for an invalid object."""
 
-    def __init__(self, without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> None:
-        self._without, self._changed = without, changed
+    def __init__(
+        self, without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], server: PodDryRun | None
+    ) -> None:
+        self._without, self._changed, self._server = without, changed, server
         touched = {(each.kind.name, each.key) for each in outcomes if each.kind.group == KUEUE_GROUP}
         for fault in kueue_reading(changed.state).faults:
             if fault.cause == "notModelled" and (fault.kind, fault.name) in touched:
@@ -94,7 +97,7 @@ class AdmissionComparison:
             ):
                 answer = self._admission_decision(key, has_quota=key in with_quota)
                 self._submissions[key] = submit_job(
-                    self._without, fork, ref, answer, written=self._written.get(ref)
+                    self._without, fork, ref, answer, written=self._written.get(ref), server=self._server
                 )
         settled = (key for key in turns.jobs if key not in with_quota or key in self._submissions)
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}

@@ -24,6 +24,7 @@ from ganger.domain.workloads.creation.template_defaults import template_as_creat
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
 from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
 from ganger.whatif.controller_objects import creation_events_for_pods, needs_change_or_is_unknown
@@ -76,7 +77,12 @@ def admit_new_objects(
         _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
         for pod in pods[:MAX_SINGLE_PODS]
     ]
-    doubts = dict(_add_gated_pods_and_workloads(changed, gated))
+    doubts = {
+        Ref.parse(f"{POD.name}/{each.key}"): clause
+        for each in new
+        if each.kind is POD
+        for clause in unchecked_clauses(unchecked_fields_of_pod(each.object))[:1]
+    } | dict(_add_gated_pods_and_workloads(changed, gated))
     return [
         *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in submissions),
         *(
@@ -144,9 +150,8 @@ def _admit_pod(
             each for each in findings_of(case_in_fork(fork, ref)) if _may_block_at_scheduling(each)
         ]
     after = created.blocked or case_in_fork(fork, ref)
-    doubt = created.doubt or next(
-        unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False), ""
-    )
+    of_queues = unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False)
+    doubt = created.doubt or next(of_queues, "")
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=created.blocked)
 
 

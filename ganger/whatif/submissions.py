@@ -4,6 +4,7 @@ A fork has no controller for jobs. The Pods of a job are made once, if no stage 
 """
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -15,15 +16,18 @@ from ganger.domain.findings.phrase import Audience, Ref, join_phrases
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
-from ganger.domain.workloads.jobs.pods_of_jobs import read_job_facts
+from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, read_job_facts
 from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.history.lookup.jobs import all_jobs
 from ganger.whatif.controller_objects import needs_change_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
+from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import (
     adjust_for_extender_or_scale_up,
@@ -31,12 +35,14 @@ from ganger.whatif.unchecked import (
     may_fit_across_flavors,
     unchecked_job_clauses,
 )
+from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
 
+_MAX_DOUBTS: Final = 3
 _STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
 
@@ -68,6 +74,7 @@ class Submission(NamedTuple):
     is_queued: bool = False
     assumed: tuple[str, ...] = ()
     blocked: Case | None = None
+    dry_run: AdmittedPods = AdmittedPods(())
 
     @property
     def is_blocked_before_scheduling(self) -> bool:
@@ -111,7 +118,8 @@ class Submission(NamedTuple):
             adjust_for_extender_or_scale_up(at, findings) if (at := case or self.blocked) else (findings, "")
         )
         audience = Audience(self.ref.namespace)
-        ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
+        shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
+        ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in shown)
         doubts = (
             audience.render(join_phrases(each.clauses, "; "))
             for each in findings
@@ -119,6 +127,9 @@ class Submission(NamedTuple):
         )
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")
+        if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
+            doubt = f"enough Pods fit for its minimum, but no Pod of {role} does"
+        untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)
         return SubmittedJob(
             kind=self.ref.kind,
             namespace=self.ref.namespace,
@@ -127,15 +138,23 @@ class Submission(NamedTuple):
             findings=tuple(render_finding(each, audience) for each in sort_headline_first(ahead)),
             not_judged=doubt,
             assumed=self.assumed,
+            would_help=render_remedies(untested, audience),
+            warnings=self.dry_run.notes,
         )
 
 
 def submit_changed_jobs(
-    without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
+    without: Fork,
+    changed: Fork,
+    outcomes: Iterable[RequestOutcome],
+    queued: Mapping[Ref, Submission | None],
+    server: PodDryRun | None,
 ) -> list[Submission]:
     """Simulate the controller of each applied job, in order, reusing any Submission in `queued`."""
     jobs = job_manifests_among(outcomes)
-    return [queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref]) for ref in jobs]
+    return [
+        queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref], server=server) for ref in jobs
+    ]
 
 
 def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
@@ -183,10 +202,11 @@ def submit_job(
     queue: KueueAdmissionDecision | None = None,
     *,
     written: Mapping[str, Any] | None = None,
+    server: PodDryRun | None = None,
 ) -> Submission:
     """Create a job's Pods in the fork as its controller would, unless a check or Kueue blocks it.
 
-    `written` is the user's untrimmed manifest.
+    `written` is the user's untrimmed manifest. `server` admits the Pods of such a job.
     """
     case = with_case_before_change(without, case_in_fork(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
@@ -206,8 +226,15 @@ def submit_job(
         return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
     if _blocks_pod_creation(findings):
         return Submission(ref, findings, needed, "", assumed=assumed)
-    roles = _restore_template_metadata(roles, written, job.parts[0].reader if job.parts else None)
-    created = simulate_job_controller(case, written, roles, needed, queue.placings if queue else None)
+    roles = _restore_templates(
+        roles, written, job.parts[0].reader if job.parts else None, with_spec=server is not None
+    )
+    admitted = admit_pods_in_dry_run(server, case, roles) if server and written else AdmittedPods(roles)
+    if admitted.refusals:
+        return Submission(ref, admitted.refusals, needed, "", assumed=assumed, dry_run=admitted)
+    created = simulate_job_controller(
+        case, written, admitted.roles, needed, queue.placings if queue else None
+    )
     if created.events:
         with preserve_ownership_index(fork.state, case.makers, created.events):
             fork.cluster.append(created.events, actor=USER)
@@ -215,27 +242,49 @@ def submit_job(
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
     findings += (each for each in created.findings if each not in findings)
     doubts = (
+        *describe_possible_mistakes(written or {}, readers_in(case.state)),
         created.doubt,
+        admitted.doubt,
         *unchecked_job_clauses(case, case_in_fork(fork, ref), written, is_queued=queue is not None),
     )
+    doubt = "; ".join(islice(dict.fromkeys(filter(None, doubts)), _MAX_DOUBTS))
     return Submission(
-        ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=created.blocked
+        ref,
+        findings,
+        needed,
+        doubt,
+        assumed=assumed,
+        blocked=created.blocked,
+        dry_run=admitted,
     )
 
 
-def _restore_template_metadata(
-    roles: Sequence[PodRole], written: Mapping[str, Any] | None, reader: JobReader | None
+def _restore_templates(
+    roles: Sequence[PodRole], written: Mapping[str, Any] | None, reader: JobReader | None, *, with_spec: bool
 ) -> Sequence[PodRole]:
-    """Return `roles` with the user's Pod template metadata, since the log drops queue annotations."""
+    """Return `roles` with the user's Pod template metadata, since the log drops queue annotations.
+
+    Webhooks also read the whole spec. It can have secrets, so only a dry run gets it.
+    """
     if written is None or reader is None:
         return roles
     whole = {each.name.lower(): each.template for each in read_job_facts(reader, written).roles}
     return [
-        role._replace(template={**role.template, "metadata": template.get("metadata")})
+        role._replace(
+            template=template if with_spec else {**role.template, "metadata": template.get("metadata")}
+        )
         if role.template and (template := whole.get(role.name.lower()))
         else role
         for role in roles
     ]
+
+
+def _role_without_bound_pod(pods: Sequence[Pod]) -> str:
+    """Return a role of which no new Pod has a node. A minimum does not say that a job can do without it."""
+    roles = [(dict(pod.labels).get(MADE_FOR_ROLE), pod.bound_to is not None) for pod in pods]
+    if any(role is None for role, _ in roles):
+        return ""  # the job has older Pods
+    return next((role for role, _ in dict.fromkeys(roles) if role and (role, True) not in set(roles)), "")
 
 
 def _blocks_pod_creation(findings: Iterable[Finding]) -> bool:

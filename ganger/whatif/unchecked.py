@@ -23,11 +23,7 @@ from ganger.domain.workloads.controllers.unlisted_capacity import (
     unlimited_resource_edits,
 )
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
-from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE
-from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom
@@ -72,10 +68,9 @@ def unchecked_job_clauses(
     yield from unchecked_queue_clauses(
         with_pods, {**stored, **(written or {})}, queue_name_of(stored), is_queued=is_queued
     )
-    if GROUP_TEMPLATE in ManifestSection(written or {}).at("metadata", "annotations").fields:
-        yield "its PodGroup is made from the Workload of another object, which was not checked"
+    if top.facts is not None and top.facts.manager:
+        yield f"{top.facts.manager} manages it, so its usual controller creates no Pods"
     yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
-    yield from describe_possible_mistakes(written or {}, readers_in(case.state))
 
 
 def unchecked_queue_clauses(

@@ -3,11 +3,18 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.kinds import KINDS, Kind
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
-from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, readers_after_apply
+from ganger.domain.workloads.user_job_kinds import (
+    describe_kind_mismatch,
+    is_job_kind_manifest,
+    job_kinds_among,
+    logged_job_kinds,
+    readers_after_apply,
+)
 from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import read_only_kind_of_manifest
@@ -44,12 +51,22 @@ def results_for_unknown_job_kinds(manifests: Sequence[dict[str, Any]], state: St
             namespace=str(each["metadata"].get("namespace") or "default"),
             starts=None,
             findings=(),
-            not_judged=f"ganger does not know which Pods the kind {each['kind']} of {each['apiVersion']} "
-            "makes. Declare the kind with --kinds, or give its Pods instead",
+            not_judged=_why_kind_is_unknown(each, [*logged_job_kinds(state), *job_kinds_among(manifests)]),
         )
         for each in manifests
         if is_job_of_unknown_kind(each, readers)
     ]
+
+
+def _why_kind_is_unknown(manifest: dict[str, Any], declarations: Sequence[JobKind]) -> str:
+    name, version = manifest["kind"], manifest["apiVersion"]
+    kind = Kind(name=name, group=version.rpartition("/")[0], versions=(), plural=f"{name.lower()}s")
+    if mismatch := next(filter(None, (describe_kind_mismatch(each, kind) for each in declarations)), ""):
+        return f"{mismatch}. Correct its metadata.name or its spec.kind"
+    return (
+        f"ganger does not know which Pods the kind {name} of {version} makes. "
+        "Declare the kind with --kinds, or give its Pods instead"
+    )
 
 
 def _is_known_kind(manifest: dict[str, Any], readers: ReadersByKind) -> bool:

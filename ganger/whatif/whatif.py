@@ -48,6 +48,7 @@ from ganger.whatif.kueue_admissions import AdmissionComparison, WorkloadOutcome
 from ganger.whatif.kueue_cycles import with_case_before_change
 from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
+from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
@@ -172,6 +173,7 @@ def whatif(
     all_waiting: bool = False,
     unknown: Sequence[SubmittedJob] = (),
     dry_run: DryRun = NOT_ASKED,
+    pod_dry_run: PodDryRun | None = None,
 ) -> WhatIf:
     """Compare what happens with and without `change`, from the moment `at` (None: now) on.
 
@@ -184,7 +186,7 @@ def whatif(
     Node changes are applied last; they raise NotFound for an unknown node, and BadRequest for an endless
     drain. `all_waiting` lifts the limit on how many waiting jobs are diagnosed. `unknown` are the submitted
     jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the API server
-    reported about the manifests.
+    reported about the manifests. `pod_dry_run` admits the Pods of the jobs among them.
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
@@ -199,13 +201,13 @@ def whatif(
     drain = Drain(changed, without.state, set(nodes.drain))
     single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted)
     kueue = (
-        AdmissionComparison(without, changed, outcomes)
+        AdmissionComparison(without, changed, outcomes, pod_dry_run)
         if AdmissionComparison.is_kueue_involved(changed, outcomes)
         else None
     )
     queued = kueue.evict_and_admit() if kueue else {}
     released = list(resubmit_blocked_jobs(without, changed, outcomes, queued))
-    submissions = [*submit_changed_jobs(without, changed, outcomes, queued), *single_pods]
+    submissions = [*submit_changed_jobs(without, changed, outcomes, queued, pod_dry_run), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     _use_published_policy(forks, nodes.drain)
@@ -299,7 +301,10 @@ def _with_warnings_and_dry_run(
     jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome], dry_run: DryRun
 ) -> list[SubmittedJob]:
     warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
-    return [replace(job, warnings=warnings.get(job.subject, ())).with_dry_run(dry_run) for job in jobs]
+    return [
+        replace(job, warnings=(*warnings.get(job.subject, ()), *job.warnings)).with_dry_run(dry_run)
+        for job in jobs
+    ]
 
 
 def _add_remedies_to_blocked_jobs(
@@ -314,7 +319,7 @@ def _add_remedies_to_blocked_jobs(
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
     for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
-        if job.starts is not False or (case := submission.case_for_fork(changed)) is None:
+        if job.starts is not False or job.would_help or (case := submission.case_for_fork(changed)) is None:
             yield job
         elif searches >= _MOST_SEARCHES or late():
             yield replace(job, would_help_cut_off=True)
@@ -323,7 +328,12 @@ def _add_remedies_to_blocked_jobs(
 
             searches += 1
             case = with_case_before_change(without, case)
-            yield with_remedies(job, case, before=without.state, applied=applied, late=late)
+            job = with_remedies(job, case, before=without.state, applied=applied, late=late)
+            if submission.dry_run.is_changed:  # a changed template was tested without that webhook
+                job = replace(
+                    job, would_help=tuple(one for one in job.would_help if job.subject not in one.subjects)
+                )
+            yield job
 
 
 def _has_unread_namespaces(state: State) -> bool:

@@ -232,7 +232,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
 @pytest.mark.parametrize(
     ("kubelets", "finding"),
     [
-        ((), "no node has a value for the label rack"),
+        ((), "2 Pods fit"),
         (("v1.37.2", "v1.38.0"), "no node has a value for the label rack"),
         (("v1.37.2",), "2 Pods fit"),
     ],
@@ -264,7 +264,7 @@ def test_gt_and_lt_tolerations_compare_taint_values_as_numbers(ganger, operator,
 @pytest.mark.parametrize(
     ("name", "kubelets", "words"),
     [
-        ("k135-toleration-gt", (), "1.38 (the version is not known)"),
+        ("k135-toleration-gt", (), "1.37 (the version is not known)"),
         ("k135-toleration-gt", ("v1.30.3+k3s1",), "1.35 (the newest kubelet is 1.30)"),
         ("k135-toleration-gt", ("v1.41.0",), "1.38 (the newest kubelet is 1.41)"),
         ("k136-priority", ("v1.34.1", "v1.35.0"), "1.36 (the groups are of 1.36)"),

@@ -16,13 +16,10 @@ def kind_row(reader):
 
 
 def test_the_page_of_kinds_is_current(golden_page):
-    declared = [each for reader in READERS for each in (reader.declared, *reader.named_kinds)]
-    unchecked = [[each.name, as_code(each.unchecked)] for each in declared if each.unchecked]
     parts = {
         "kinds": table(
             ["kind", "API group", "versions", "short names", "controller"], map(kind_row, READERS)
         ),
-        "unchecked": table(["kind", "fields that are not evaluated"], unchecked),
     }
     golden_page(PAGE, with_generated(PAGE, parts))
 

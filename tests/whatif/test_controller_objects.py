@@ -94,8 +94,8 @@ def test_kai_queue_limits_are_checked_against_all_pods_of_a_job(submit, queue, l
     assert verdict(submit(cluster_of(queue), manifest)) == expected
 
 
-@pytest.mark.parametrize(("gpus", "starts"), [("0", False), (1, True)])
-def test_gpu_fraction_job_starts_only_if_a_node_has_a_gpu(submit, gpus, starts):
+@pytest.mark.parametrize(("gpus", "starts"), [("0", False), (1, None)])
+def test_gpu_fraction_job_is_refused_without_a_gpu_and_doubted_with_one(submit, gpus, starts):
     manifest = job(1, 0, of_pods={"annotations": {"gpu-fraction": "0.5"}}, schedulerName="kai-scheduler")
     assert verdict(submit(cluster_of(kai_queue("default-queue"), gpus=gpus), manifest))[0] is starts
 
@@ -312,7 +312,7 @@ def test_kueue_queue_remedy_for_volcano_job_sets_label_in_pod_templates(submit):
 def test_a_field_called_metadata_can_have_any_type(submit):
     manifest = ray_cluster()
     manifest["spec"]["headGroupSpec"]["metadata"] = "a"
-    assert verdict(submit(cluster_of(), manifest)) == (True, None)
+    assert "spec.headGroupSpec.metadata was not checked" in submit(cluster_of(), manifest)[0].not_judged
 
 
 def test_suspended_job_with_queue_label_only_on_pods_stays_suspended(submit):

@@ -158,7 +158,7 @@ def test_accepted_manifest_may_have_unknown_fields_but_no_invalid_values():
         (job_set(REPLICAS=4), ("REPLICAS", "replicas")),
         (job_of("AppWrapper", components=[{"template": job_set(replica=4)}]), ("replica ", "replicas")),
         (train_job(numNode=2), ("trainer.numNode ", "numNodes")),
-        (job_set(replica=4, replicas=1), ()),
+        (job_set(replica=4, replicas=1), ("replicatedJobs[0].replica was not checked",)),
         (job_set(groupName="a"), ()),
     ],
 )

@@ -110,7 +110,7 @@ STORAGE = {"backend": "rocksdb", "storage": {"size": "1Gi"}}
         ("LeaderWorkerSet", "leaderWorkerTemplate.volumeClaimTemplates", LWS_CLAIMS, "no known StorageClass"),
         ("JobSet", "volumeClaimPolicies", POLICIES, "spec.volumeClaimPolicies"),
         ("Job.batch.volcano", "volumes", [{"mountPath": "/d", "volumeClaim": CLAIM}], "spec.volumes"),
-        ("Job.batch.volcano", "tasks.0.partitionPolicy", {"totalPartitions": 2}, "[*].partitionPolicy"),
+        ("Job.batch.volcano", "tasks.0.partitionPolicy", {"totalPartitions": 2}, "[0].partitionPolicy"),
         ("Spark", "executor.sidecars", [{"name": "proxy", "image": "i"}], "spec.executor.sidecars"),
         ("Spark", "volumes", [{"name": "d", "persistentVolumeClaim": {"claimName": "d"}}], "spec.volumes"),
         ("RayCluster", "gcsFaultToleranceOptions", STORAGE, "spec.gcsFaultToleranceOptions.storage"),
@@ -128,7 +128,10 @@ def test_unevaluated_field_is_named_and_makes_start_unknown(submit, kind, path, 
 
 def test_unevaluated_field_inside_app_wrapper_makes_start_unknown(submit):
     (found,) = submit(wrapped(with_field(sample("JobSet"), "volumeClaimPolicies", POLICIES))).submitted
-    assert (found.starts, found.not_judged) == (None, "the field spec.volumeClaimPolicies was not checked")
+    assert (found.starts, found.not_judged) == (
+        None,
+        "in its spec.components[0], the field spec.volumeClaimPolicies was not checked",
+    )
 
 
 @pytest.mark.parametrize(

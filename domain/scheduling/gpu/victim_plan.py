@@ -98,7 +98,7 @@ class VictimCosts:
         self.run_us = [row[1] for row in rows]
         self._priorities = [row[2] for row in rows]
         self._allowed = {budget.key: allowed for budget, allowed in budget_allowances(state)}
-        self._budgets = list(state.budgets.values())
+        self._budgets = [state.budgets[key] for key in self._allowed]
         self._needed: set[str] = set()
         """The members of elastic gangs without which their gangs cannot go on."""
         self._gangs = self._elastic_gang_by_unit()

@@ -138,6 +138,7 @@ class JobFacts(NamedTuple):
     - `failed_pods`: how many failed Pods its status counts, if its controller backs off for them.
     - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
+    - `adds_ports`: whether its operator adds container ports, which `hostNetwork` turns into host ports.
     """
 
     roles: tuple[PodRole, ...]
@@ -166,6 +167,7 @@ class JobFacts(NamedTuple):
     evictions_survived: int | None = None
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
+    adds_ports: bool = False
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (
@@ -246,6 +248,12 @@ class JobReader(ABC):
 
     public_labels: tuple[str, ...] = ()
     """Further labels that its controller sets on Pods, and that answers rely on."""
+
+    uid_labels: tuple[str, ...] = ()
+    """The labels of its Pods whose value is the job's uid."""
+
+    unpredicted_labels: tuple[str, ...] | None = None
+    """The labels that its controller sets on Pods, and that ganger does not. None: there may be any."""
 
     is_service: bool = False
     """Whether it runs Pods for as long as it exists, and so may have had others before."""

@@ -18,13 +18,13 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, find_kind
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
 from ganger.domain.workloads.kubectl_apply import validate_kinds_installed
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
+from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.unknown_kinds import is_passed_to_whatif_unchanged, results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
@@ -41,6 +41,7 @@ class RequestedChanges:
     apply: Manifests | None
     nodes: NodeChanges
     dry_run: DryRun = NOT_ASKED
+    pod_dry_run: PodDryRun | None = None
 
     def with_server_dry_run(
         self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
@@ -73,7 +74,8 @@ class RequestedChanges:
             unchecked={each.ref.subject: each.doubt for each in answers if each.doubt},
             warnings={each.ref.subject: tuple(each.warnings) for each in answers if each.warnings},
         )
-        return replace(self, apply=manifests, dry_run=dry_run)
+        pods = PodDryRun(sender.send_pod, [each.ref for each in answers])
+        return replace(self, apply=manifests, dry_run=dry_run, pod_dry_run=pods)
 
     @property
     def manifests(self) -> list[dict[str, Any]]:
@@ -121,8 +123,8 @@ def read_change_manifests(
     found = read_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
-    kinds = set(map(qualified_kind, found[:]))
-    used = (job_kind_to_manifest(each) for each in declarations if each.declared_kind.qualified_name in kinds)
+    kinds = {str(each.get("kind")).lower() for each in found[:]}
+    used = (job_kind_to_manifest(each) for each in declarations if each.declared_kind.singular in kinds)
     first = (Document(value=each, source="--kinds", index=1, line=1) for each in used)
     return Manifests([*first, *found.documents], found.skipped)
 

@@ -122,6 +122,7 @@ class LocalQuestions:
             all_waiting=asked.all_waiting,
             unknown=asked.changes.jobs_of_unknown_kinds(self.cluster.state),
             dry_run=asked.changes.dry_run,
+            pod_dry_run=asked.changes.pod_dry_run,
         )
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":

@@ -81,7 +81,7 @@ def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
             return f"; {label}: {format_job_list(found_jobs)}"
         if found := choose(objects, text):
             return f"; {label}: {format_object_list(_drop_group_members(state, found))}"
-    return ""
+    return "" if state.observed is None else f"; for a job of a kind that is not declared, write KIND/{text}"
 
 
 def objects_with_similar_name(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:

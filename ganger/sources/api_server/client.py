@@ -226,11 +226,7 @@ class ApiClient:
                 ) from error
             if response.status == HTTPStatus.OK or (sent and response.status == HTTPStatus.CREATED):
                 return response, body
-            if (
-                response.status == HTTPStatus.UNAUTHORIZED
-                and not renewed
-                and self._credentials.discard_cached()
-            ):
+            if _is_login_refused(response, body) and not renewed and self._credentials.discard_cached():
                 renewed = True
                 self.close()  # a client certificate belongs to the connection
                 if tries_left:
@@ -278,7 +274,7 @@ class ApiClient:
 
     def _error_for_response(self, response: BaseHTTPResponse, body: bytes, path: str) -> ClusterError:
         withheld = "credentials are sent over TLS only: give the server an https:// URL in the kubeconfig"
-        if response.status == HTTPStatus.UNAUTHORIZED:
+        if _is_login_refused(response, body):
             if self._credentials.are_withheld:
                 return CredentialsFailed(f"{self.who} asks for credentials, but {withheld}")
             user = self.access.user_name
@@ -326,3 +322,9 @@ def _parse_date_header(response: BaseHTTPResponse) -> int | None:
     except ValueError:
         return None
     return int(moment.timestamp()) * 1_000_000
+
+
+def _is_login_refused(response: BaseHTTPResponse, body: bytes) -> bool:
+    """Whether the status 401 is the API server's own. A webhook or a policy can choose it for a denial."""
+    is_denial = b"admission webhook" in body or b"ValidatingAdmissionPolicy" in body
+    return response.status == HTTPStatus.UNAUTHORIZED and not is_denial

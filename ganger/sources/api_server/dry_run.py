@@ -1,6 +1,7 @@
 """Sends manifests to an API server as `kubectl apply --dry-run=server` does. The server stores nothing."""
 
 from collections.abc import Sequence
+from contextlib import closing
 from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 from urllib.parse import quote
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
 from ganger.domain.workloads import kubectl_apply
 from ganger.domain.workloads.undeclared_kinds import matches_kind_word
 from ganger.sources.api_server.client import ApiClient, Reply
@@ -70,6 +72,18 @@ class DryRunSender:
         judged, warnings = kubectl_apply.manifest_from_dry_run(manifest, returned, is_new=is_new)
         warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
         return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
+
+    def send_pod(self, pod: Manifest) -> Manifest | kubectl_apply.ServerRefusal:
+        """Dry-run the creation of a Pod, as its controller would send it. Leaves no connection open."""
+        ref = kubectl_apply.validated_ref_of(pod, self._namespace)
+        path = Collection(POD, quote(ref.namespace)).path
+        with closing(self._client):
+            try:
+                reply = self._client.dry_run("POST", path, pod, {"fieldValidation": "Warn"})
+            except RequestRefused as error:
+                return kubectl_apply.ServerRefusal(ref, error.code, error.words)
+        returned: Manifest = self._client.decode_body(reply.body, dict[str, Any], path)
+        return returned
 
     def _dry_run_create_or_patch(
         self, path: str, manifest: Manifest, *, is_replaced: bool

@@ -17,6 +17,7 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
 from ganger.domain.state.gpu.minimum import has_minimum_with_followers
@@ -25,6 +26,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.controller_additions import doubts_about_additions
 from ganger.domain.workloads.jobs.job_pod_group import JobGangObjects, build_job_gang
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import (
@@ -35,7 +37,6 @@ from ganger.domain.workloads.jobs.pods_of_jobs import (
 )
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.required_topologies import (
     GangTopology,
@@ -231,7 +232,14 @@ class _JobPlanner:
             sets = [(role, self._pod_set_of(role)) for role in roles if role.template is not None]
         except ValueError as error:
             return [], f"it is invalid: {error}"
-        return sets, self._unplannable_reason(roles, sets)
+        top, reason = self._top, self._unplannable_reason(roles, sets)
+        if reason or top is None or top.reader is None or top.facts is None:
+            return sets, reason
+        doubts = list(doubts_about_additions(self._state, top.reader, top.facts, roles))
+        self._left_out |= dict.fromkeys(
+            (*(top.facts.unchecked if sets else ()), *(one.clause for one in doubts))
+        )
+        return sets, next((each.clause for each in doubts if each.may_help), "")
 
     def _topology_constraint(self, roles: Sequence[PodRole]) -> GangTopology:
         """Return the topology label that the Pod templates require; none if a queue places the job."""
@@ -412,14 +420,14 @@ class _JobPlanner:
         top, shared = self._top, dict[str, object](namespace=self._namespace)
         if top and top.manifest:  # the job's own Pods may use the room that is kept for it
             shared["ownerReferences"] = [owner_reference(top.manifest, top.uid)]
-            self._left_out |= dict.fromkeys(unchecked_clauses(top.manifest) if sets else ())
+        by_uid = dict.fromkeys(top.reader.uid_labels, uid_for_name(top.uid)) if top and top.reader else {}
         maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
             spec = _with_scheduling_group(pod_with_defaults(pods).ensured_spec.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
                 self._left_out[f"its volume {volume} {why}"] = None
-            labels = {**pods["labels"], MADE_FOR_ROLE: role.name.lower()}
+            labels = {**by_uid, **pods["labels"], MADE_FOR_ROLE: role.name.lower()}
             metadata = {"labels": labels} | (
                 {"annotations": pods["annotations"]} if pods["annotations"] else {}
             )

@@ -58,9 +58,9 @@ def test_unknown_resource_type_raises_not_found() -> None:
         ),
         ("v2", "Pod", 'no matches for kind "Pod" in version "v2" (it is taken in v1)'),
         (
-            "scheduling.k8s.io/v1",
+            "scheduling.k8s.io/v2",
             "PodGroup",
-            'no matches for kind "PodGroup" in version "scheduling.k8s.io/v1" (it is taken in ',
+            'no matches for kind "PodGroup" in version "scheduling.k8s.io/v2" (it is taken in ',
         ),
         ("v1", None, "kind: Required value: an object says its apiVersion and kind"),
         (None, "Pod", "apiVersion: Required value: an object says its apiVersion and kind"),

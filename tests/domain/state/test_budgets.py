@@ -39,7 +39,7 @@ def expression(operator: str, *values: str) -> Manifest:
     ("selector", "protected"),
     [
         pytest.param(None, "", id="no selector"),
-        pytest.param({}, "", id="empty selector"),
+        pytest.param({}, "ab-", id="empty selector"),
         pytest.param({"matchLabels": {"app": "a"}}, "a", id="label"),
         pytest.param({"matchLabels": {"app": "a", "tier": "x"}}, "", id="one label of two"),
         pytest.param(expression("In", "a", "b"), "ab", id="In"),
@@ -48,7 +48,7 @@ def expression(operator: str, *values: str) -> Manifest:
         pytest.param(expression("DoesNotExist"), "-", id="DoesNotExist"),
     ],
 )
-def test_pdb_protects_pods_matching_its_non_empty_selector(selector: Manifest | None, protected: str) -> None:
+def test_pdb_protects_pods_matching_its_selector(selector: Manifest | None, protected: str) -> None:
     budget = parse_budget("default/k", {"spec": {} if selector is None else {"selector": selector}})
     pods = {"a": pod("a", app="a"), "b": pod("b", app="b"), "-": pod("c")}
     assert "".join(name for name, one in pods.items() if budget.protects(one)) == protected

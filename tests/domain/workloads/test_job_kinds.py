@@ -89,6 +89,7 @@ def test_roles_come_in_the_declared_order_with_their_names_and_minimum():
             "path": ".spec.tasks[*]",
             "name": ".name",
             "replicas": ".max",
+            "defaultReplicas": 1,
             "minReplicas": ".min",
             "template": ".pod",
         },
@@ -111,9 +112,8 @@ def test_template_path_dot_uses_the_role_object_as_pod_template():
         ("worker", 3, "worker"),
         ("more0", 1, 0),
     ]
-    assert facts.assumed == (
-        "The path .replicas of its JobKind finds nothing in more0, so 1 Pod is assumed.",
-    )
+    assert facts.assumed == ("1 Pod is assumed for more0, since its JobKind gives no count.",)
+    assert "the path .replicas of its JobKind finds no count in more0" in facts.unchecked[0]
     assert SECRET not in str(facts)
 
 

@@ -136,7 +136,7 @@ def test_workload_name_without_kind_resolves_to_its_pods(tmp_path: Path) -> None
 @pytest.mark.parametrize(
     ("text", "told"),
     [
-        pytest.param("nope", "nothing has 'nope' in its name$", id="none"),
+        pytest.param("nope", "nothing has 'nope' in its name; .* write KIND/nope$", id="none"),
         pytest.param("lamla", "; similar: podgroup/llama-gang -n default$", id="misspelt"),
         pytest.param("-0", "'-0' can be pod/db-0 -n default, pod/llama-worker-0 -n default, ", id="several"),
     ],

@@ -11,10 +11,16 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
-from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
+from ganger.domain.workloads.jobs.unchecked_fields import (
+    UNCHECKED,
+    unchecked_clauses,
+    unchecked_fields_of_pod,
+    with_unchecked_fields,
+)
 from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, ReadKind, fields
 
 _WRAPPED: Final = "wrapped"
@@ -48,21 +54,22 @@ class AppWrapperReader(GeneralReader):
         self._readers = {reader.declared.name: reader for reader in readers}
         general = declare_generic_job_kind("AppWrapper", "workload.codeflare.dev", "v1beta2")
         jobs = {name: _retained_component_fields(reader.declared) for name, reader in self._readers.items()}
-        entry = {**jobs, **fields("kind", podSets=_POD_SETS)}
+        entry = {**jobs, **fields("kind", podSets=_POD_SETS), UNCHECKED: FieldContent.TEXT}
         declared = general._replace(kept={**general.kept, _WRAPPED: entry}, derive=self._derive_fields)
-        super().__init__(declared, "appwrapper-controller")
+        super().__init__(with_unchecked_fields(declared), "appwrapper-controller")
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         general, components = super().parse_job(manifest), self._read_components(manifest)
         if not components:
             return general
         inner = [each.facts for each in components]
-        least = sum(each.minimum or sum(role.number for role in each.roles) for each in inner)
         return general._replace(
             roles=_roles_with_unique_names([each.roles for each in inner]),
-            minimum=least if any(each.minimum for each in inner) else None,
+            minimum=None if inner[1:] else inner[0].minimum,  # one job's spare Pods do not help another
             makes=sum((Counter(each.makes) for each in inner), Counter[str]()),
             unchecked=tuple(clause for each in inner for clause in each.unchecked),
+            assumed=tuple(sentence for each in inner for sentence in each.assumed),
+            adds_ports=any(each.adds_ports for each in inner),
         )
 
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
@@ -91,7 +98,9 @@ class AppWrapperReader(GeneralReader):
         for kind in entry.fields.keys() & self._readers.keys():
             reader, job = self._readers[kind], entry.at(kind).fields
             facts = reader.parse_job(job)
-            unchecked = (*facts.unchecked, *unchecked_clauses(job), *facts.excess_minimum_clauses)
+            unchecked = (*facts.unchecked, *_clauses_in(job, place), *facts.excess_minimum_clauses)
+            if facts.manager:
+                unchecked += (f"{facts.manager} manages the job in its {place}",)
             if facts.suspended:
                 unchecked += (f"the job in its {place} is suspended",)
             if "scheduling" in ManifestSection(job).at("spec").fields:
@@ -105,7 +114,13 @@ class AppWrapperReader(GeneralReader):
             for index, each in enumerate(entry.items_of("podSets"))
         )
         if roles:
-            return _Component(JobFacts(roles), roles)
+            assumed = (
+                f"Its {place} is assumed to have {count_noun(sum(each.number for each in roles), 'Pod')}."
+            )
+            facts = JobFacts(roles, unchecked=_clauses_in(entry.fields, place))
+            return _Component(
+                facts if entry.text("kind") == "Pod" else facts._replace(assumed=(assumed,)), roles
+            )
         clause = f"the {entry.text('kind') or 'object'} in its {place} was not checked"
         unknown = (PodRole("main", 0, None),) if entry.text("kind") in _NAMED_BY_PODS else ()
         return _Component(JobFacts(unknown, unchecked=(clause,)), unknown)
@@ -134,8 +149,14 @@ class AppWrapperReader(GeneralReader):
         )
         if sets := list(_declared_pod_sets(component, declared_sets)):
             is_whole = all(_value_at_path(each, ".template.spec.containers") for each in sets)
-            return {"podSets": select_fields(sets, _POD_SETS)} if is_whole else {}
+            of_pod = {"kind": kind} if kind == "Pod" else {}
+            unchecked = next(filter(None, (unchecked_fields_of_pod(each["template"]) for each in sets)), {})
+            return {"podSets": select_fields(sets, _POD_SETS), **of_pod, **unchecked} if is_whole else {}
         return {"kind": kind} if kind in (*_WITHOUT_PODS, *_NAMED_BY_PODS) else {}
+
+
+def _clauses_in(component: Mapping[str, Any], place: str) -> tuple[str, ...]:
+    return tuple(f"in its {place}, {clause}" for clause in unchecked_clauses(component))
 
 
 def _retained_component_fields(declared: ReadKind) -> Fields:

@@ -34,14 +34,18 @@ _ORDERED_READY: Final = CreationOrder(
 
 
 class ReplicaSetReader(JobReader):
-    declared = ReadKind(
-        Kind(name="ReplicaSet", group="apps", versions=("v1",), plural="replicasets", short=("rs",)),
-        fields(
-            spec=fields("replicas", template=FieldContent.POD_TEMPLATE), status=fields(conditions=CONDITIONS)
-        ),
-        annotations=(_REVISION,),
+    declared = with_unchecked_fields(
+        ReadKind(
+            Kind(name="ReplicaSet", group="apps", versions=("v1",), plural="replicasets", short=("rs",)),
+            fields(
+                spec=fields("replicas", template=FieldContent.POD_TEMPLATE),
+                status=fields(conditions=CONDITIONS),
+            ),
+            annotations=(_REVISION,),
+        )
     )
     controller = "replicaset-controller"
+    unpredicted_labels = ("controller-revision-hash", "pod-template-hash")
     replaces_succeeded = True
     replaces_deleted_pods = True
     is_service = True
@@ -61,18 +65,20 @@ class DeploymentReader(ReplicaSetReader):
     Missing Pods are assumed to use the new template.
     """
 
-    declared = ReadKind(
-        Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
-        fields(
-            names=WATCHED,
-            spec=fields(
-                "replicas paused",
-                template=FieldContent.POD_TEMPLATE,
-                strategy=fields("type", rollingUpdate=fields("maxSurge maxUnavailable")),
+    declared = with_unchecked_fields(
+        ReadKind(
+            Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
+            fields(
+                names=WATCHED,
+                spec=fields(
+                    "replicas paused",
+                    template=FieldContent.POD_TEMPLATE,
+                    strategy=fields("type", rollingUpdate=fields("maxSurge maxUnavailable")),
+                ),
+                status=fields("replicas", conditions=CONDITIONS),
             ),
-            status=fields("replicas", conditions=CONDITIONS),
-        ),
-        derive=watched_namespaces,
+            derive=watched_namespaces,
+        )
     )
     controller = "deployment-controller"
     can_be_queued = False
@@ -144,8 +150,6 @@ class StatefulSetReader(ReplicaSetReader):
                 status=fields(names="updateRevision"),
             ),
         ),
-        ".spec.volumeClaimTemplates[*].spec.selector",
-        ".spec.volumeClaimTemplates[*].spec.volumeName",
     )
     controller = "statefulset-controller"
     rolls_out = True

@@ -146,19 +146,23 @@ def _count_failed_indexes(status: ManifestSection) -> int:
 
 
 class BatchJobReader(JobReader):
-    declared = ReadKind(
-        Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
-        fields(
-            spec=JOB_SPEC,
-            status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
-        ),
-        annotations=(MIN_PARALLELISM, GROUP_TEMPLATE, EXCLUSIVE_JOBS, BY_NODE_SELECTOR),
-        if_managed="ready",
+    declared = with_unchecked_fields(
+        ReadKind(
+            Kind(name="Job", group="batch", versions=("v1",), plural="jobs"),
+            fields(
+                spec=JOB_SPEC,
+                status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
+            ),
+            annotations=(MIN_PARALLELISM, GROUP_TEMPLATE, EXCLUSIVE_JOBS, BY_NODE_SELECTOR),
+            if_managed="ready",
+        )
     )
     controller = "job-controller"
     name_label = JOB_NAME
     managers = ("kubernetes.io/job-controller",)
     public_labels = ("job-name",)
+    uid_labels = ("batch.kubernetes.io/controller-uid", "controller-uid")
+    unpredicted_labels = ()
     has_fixed_template = True
     is_managed_by_kueue = True
     returns_quota_early = True
@@ -226,6 +230,7 @@ class CronJobReader(JobReader):
     )
     controller = "cronjob-controller"
     child_names = (("Job", r"(.+)-\d{8,}"),)  # with the minute for which it is made, counted from 1970
+    unpredicted_labels = (*BatchJobReader.uid_labels, JOB_NAME, "job-name", COMPLETION_INDEX)
     repeats = True
     can_be_queued = False
     in_the_way = "its present Job"

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_kind import (
     EACH_ITEM,
@@ -31,7 +32,7 @@ from ganger.domain.workloads.jobs.reader import (
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
-from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, fields, merged_fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, Fields, ReadKind, fields, merged_fields
 
 
 class _FoundRole(NamedTuple):
@@ -47,6 +48,9 @@ class JobKindReader(JobReader):
     Unless the declaration says how a job ends, its status is read like that of an unknown kind.
     """
 
+    further_fields: Fields = fields()
+    """The fields below `spec` that a subclass reads."""
+
     def __init__(self, declaration: JobKind, *, is_of_user: bool = False) -> None:
         self.is_of_user, self.replaces_deleted_pods = is_of_user, not is_of_user
         self.declaration, spec, kind = declaration, declaration.spec, declaration.declared_kind
@@ -61,9 +65,9 @@ class JobKindReader(JobReader):
         self._general = None if spec.declares_end_states else GeneralReader(general, self.controller)
         self.has_general_status = self._general is not None
         status = general.kept["status"] if self._general else fields(conditions=CONDITIONS)
-        kept = merged_fields({"status": status}, retained_fields_of(spec))
+        kept = merged_fields({"status": status, "spec": self.further_fields}, retained_fields_of(spec))
         declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
-        self.declared = with_unchecked_fields(declared, *spec.unchecked) if spec.unchecked else declared
+        self.declared = with_unchecked_fields(declared, *spec.unchecked, is_of_user=is_of_user)
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         spec, job, status = (
@@ -79,6 +83,7 @@ class JobKindReader(JobReader):
         seconds = None if suspended else _DeclaredField.from_path(job, spec.active_deadline_seconds).number()
         later = tuple(each.pods.name for each in found_roles if each.declaration.created_later)
         rule = f"the Pods of {' and '.join(later)} are created when the others are ready"
+        guessed = first_few([each.pods.name for each in found_roles if each.lacks_replicas])
         facts = JobFacts(
             (*(each.pods for each in found_roles), *([PodRole("main", 0, None)] if not_found else [])),
             _gang_minimum(_DeclaredField.from_path(job, spec.minimum).number(), found_roles),
@@ -96,13 +101,17 @@ class JobKindReader(JobReader):
                     for each in found_roles
                     if each.pods.template is None and each.pods.number
                 ),
+                *(
+                    f"the path {each.declaration.replicas} of its JobKind finds no count in {each.pods.name},"
+                    " and the JobKind has no defaultReplicas"
+                    for each in found_roles
+                    if each.lacks_replicas and each.declaration.replicas
+                ),
             ),
+            assumed=(f"1 Pod is assumed for {guessed}, since its JobKind gives no count.",)
+            if guessed
+            else (),
         )
-        if self.is_of_user:
-            guessed = (each for each in found_roles if each.lacks_replicas)
-            sentence = "The path {} of its JobKind finds nothing in {}, so 1 Pod is assumed."
-            assumed = (sentence.format(each.declaration.replicas, each.pods.name) for each in guessed)
-            facts = facts._replace(assumed=tuple(assumed))
         if self._general is None:
             return facts._replace(
                 succeeded=self._find_end_condition(job, spec.succeeded),
@@ -152,7 +161,7 @@ class JobKindReader(JobReader):
         marks = {role.label: name} if role.label else {}
         labels = {self.name_label: job.at("metadata").text("name")} if self.name_label else {}
         number = _DeclaredField.from_path(section, role.replicas, job).number()
-        lacks_replicas = number is None and bool(role.replicas) and role.default_replicas is None
+        lacks_replicas = number is None and role.default_replicas is None
         number = next(each for each in (number, role.default_replicas, 1) if each is not None)
         template = _DeclaredField.from_path(section, role.template, job)
         if role.if_missing != "Invalid" and template.section.fields.get(template.name) is None:

@@ -36,7 +36,8 @@ FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
 PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
-UNCHECKED_PATHS: Final = (".spec.volumeClaimPolicies", ".spec.replicatedJobs[*].template.spec.scheduling")
+GANG_OF_JOBS: Final = ".spec.replicatedJobs[*].template.spec.scheduling"
+"""This field is stored with the spec of each Job, but is not evaluated for a JobSet."""
 
 
 class JobSetReader(JobReader):
@@ -67,7 +68,7 @@ class JobSetReader(JobReader):
             annotations=PLACEMENT,
             if_managed="ready",
         ),
-        *UNCHECKED_PATHS,
+        GANG_OF_JOBS,
     )
     controller = "jobset-controller"
     name_label = JOB_SET_NAME

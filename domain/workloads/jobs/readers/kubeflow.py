@@ -10,16 +10,28 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.workloads.jobs.job_kind import JobKind, read_job_kind
+from ganger.domain.workloads.jobs.job_kind import read_job_kind
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts
 from ganger.domain.workloads.jobs.readers.declared import JobKindReader
-from ganger.domain.workloads.trimming.declaration import fields, merged_fields
+from ganger.domain.workloads.trimming.declaration import fields
 
 _LAUNCHER_LAST: Final = CreationOrder(
     "the launcher is created when all workers are ready", ("launcher",), "without launcherCreationPolicy"
 )
+
+
+class TrainingJobReader(JobKindReader):
+    """Reads a job whose Pods get a port and a rank from the training-operator."""
+
+    def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """Parse a job. Whatever `minAvailable` is, it needs all ranks unless it is elastic or a TFJob."""
+        facts, whole = super().parse_job(manifest)._replace(adds_ports=True), ManifestSection(manifest)
+        is_elastic = whole.at("spec", "elasticPolicy").number("minReplicas", None) is not None
+        if facts.minimum is None or is_elastic or self.declared.kind.name == "TFJob":
+            return facts
+        return facts._replace(minimum=max(facts.minimum, sum(role.number for role in facts.roles)))
 
 
 class MPIJobReader(JobKindReader):
@@ -27,11 +39,7 @@ class MPIJobReader(JobKindReader):
 
     child_names = (("Job", "(.+)-launcher"),)
     is_managed_by_kueue = True
-
-    def __init__(self, declaration: JobKind) -> None:
-        super().__init__(declaration)
-        kept = merged_fields(self.declared.kept, fields(spec=fields("launcherCreationPolicy")))
-        self.declared = self.declared._replace(kept=kept)
+    further_fields = fields("launcherCreationPolicy")
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         waits = ManifestSection(manifest).at("spec").text("launcherCreationPolicy") == "WaitForWorkersReady"
@@ -48,6 +56,6 @@ class MPIJobReader(JobKindReader):
 _DOCUMENTS: Final = msgspec.json.decode(pkgutil.get_data(__name__, "kubeflow_kinds.json") or b"")["items"]
 
 KUBEFLOW_READERS: Final = tuple(
-    (MPIJobReader if each.spec.kind == "MPIJob" else JobKindReader)(each)
+    (MPIJobReader if each.spec.kind == "MPIJob" else TrainingJobReader)(each)
     for each in map(read_job_kind, _DOCUMENTS)
 )

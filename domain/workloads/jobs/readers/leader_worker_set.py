@@ -20,6 +20,7 @@ from ganger.domain.workloads.jobs.reader import (
     is_active,
 )
 from ganger.domain.workloads.jobs.readers.apps import CLAIM_TEMPLATES, with_claim_templates
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
@@ -44,27 +45,29 @@ _LEADER_BOUND: Final = CreationOrder(
 
 
 class LeaderWorkerSetReader(JobReader):
-    declared = ReadKind(
-        Kind(
-            name="LeaderWorkerSet",
-            group="leaderworkerset.x-k8s.io",
-            versions=("v1",),
-            plural="leaderworkersets",
-            short=("lws",),
-        ),
-        fields(
-            spec=fields(
-                "replicas startupPolicy",
-                leaderWorkerTemplate=fields(
-                    "size",
-                    leaderTemplate=FieldContent.POD_TEMPLATE,
-                    workerTemplate=FieldContent.POD_TEMPLATE,
-                    volumeClaimTemplates=CLAIM_TEMPLATES,
-                ),
+    declared = with_unchecked_fields(
+        ReadKind(
+            Kind(
+                name="LeaderWorkerSet",
+                group="leaderworkerset.x-k8s.io",
+                versions=("v1",),
+                plural="leaderworkersets",
+                short=("lws",),
             ),
-            status=fields(conditions=CONDITIONS),
-        ),
-        annotations=(EXCLUSIVE_GROUPS, _EXCLUSIVE_SUBGROUPS),
+            fields(
+                spec=fields(
+                    "replicas startupPolicy",
+                    leaderWorkerTemplate=fields(
+                        "size",
+                        leaderTemplate=FieldContent.POD_TEMPLATE,
+                        workerTemplate=FieldContent.POD_TEMPLATE,
+                        volumeClaimTemplates=CLAIM_TEMPLATES,
+                    ),
+                ),
+                status=fields(conditions=CONDITIONS),
+            ),
+            annotations=(EXCLUSIVE_GROUPS, _EXCLUSIVE_SUBGROUPS),
+        )
     )
     controller = "lws-controller"
     name_label = LEADER_WORKER_SET_NAME

@@ -67,17 +67,6 @@ _SUBMIT: Final = {
 }
 
 
-def _unchecked_paths_below(cluster: str) -> list[str]:
-    """Return the paths of the RayCluster fields that affect its Pods, but that ganger does not check."""
-    paths = (
-        "gcsFaultToleranceOptions.storage",
-        "gcsFaultToleranceOptions.activePassiveHeadOptions.enabled",
-        "historyServerOptions.collectorOptions",
-        "workerGroupSpecs[*].labelRefs",
-    )
-    return [f"{cluster}.{path}" for path in paths]
-
-
 def _ray_container_fields(role: PodRole, *names: str) -> dict[str, Any]:
     """Return the named fields of the Ray container, which is the first in the role's Pod template."""
     first = ManifestSection(role.template or {}).at("spec").items_of("containers")[0].fields
@@ -199,7 +188,6 @@ class RayClusterReader(JobReader):
             Kind(name="RayCluster", group="ray.io", versions=("v1",), plural="rayclusters"),
             fields(spec=_CLUSTER_SPEC),
         ),
-        *_unchecked_paths_below(".spec"),
     )
     controller = "kuberay-operator"
     name_label = "ray.io/cluster"
@@ -219,6 +207,7 @@ class RayClusterReader(JobReader):
             is_autoscaled=bool(spec.path_if_true("enableInTreeAutoscaling")),
             unchecked=_autoscaled_group_clauses(spec),
             enough_to_work=_minimum_pod_count(spec),
+            adds_ports=True,
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
@@ -237,10 +226,7 @@ class RayServiceReader(GeneralReader):
             status=fields("serviceStatus", conditions=CONDITIONS),
         )
         declared = declare_generic_job_kind("RayService", "ray.io", "v1")._replace(kept=kept)
-        super().__init__(
-            with_unchecked_fields(declared, *_unchecked_paths_below(".spec.rayClusterConfig")),
-            "kuberay-operator",
-        )
+        super().__init__(with_unchecked_fields(declared), "kuberay-operator")
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a RayService. Kueue's `rayClusterConfig.suspend` counts only until a RayCluster exists."""
@@ -258,6 +244,7 @@ class RayServiceReader(GeneralReader):
             makes={"RayCluster.ray.io": 1},
             unchecked=_autoscaled_group_clauses(cluster),
             enough_to_work=_minimum_pod_count(cluster),
+            adds_ports=True,
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
@@ -286,7 +273,6 @@ class RayJobReader(JobReader):
                 ),
             ),
         ),
-        *_unchecked_paths_below(".spec.rayClusterSpec"),
     )
     controller = "kuberay-operator"
     name_label = _ORIGIN
@@ -324,6 +310,7 @@ class RayJobReader(JobReader):
             else status.time_after_start(spec.number("activeDeadlineSeconds", None)),
             manager=spec.non_default_managed_by(_OPERATOR),
             unchecked=_autoscaled_group_clauses(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
+            adds_ports=True,
         )
 
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:

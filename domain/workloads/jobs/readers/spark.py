@@ -55,8 +55,9 @@ _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
 _NUMBERS: Final = ("cores", "quantity", "instances", "initialExecutors", "minExecutors")
 _NOT_READ: Final = re.compile(
     r"spark\.kubernetes\.(?:(?:driver|executor)\.)?(?:node\.selector|podTemplateFile|scheduler\.name)"
-    r"|spark\.(?:driver|executor)\.(?:memoryOverheadFactor|pyspark\.memory|resource(?=\.(?!gpu\.).*\.amount))"
+    r"|spark\.(?:driver|executor)\.(?:memoryOverheadFactor|minMemoryOverhead|pyspark\.memory|resource(?=\.(?!gpu\.).*\.amount))"
     r"|spark\.kubernetes\.(?:driver|executor)\.volumes\.persistentVolumeClaim"
+    r"|spark\.kubernetes\.(?:driver|executor)\.(?:annotation|label)(?=\..*(?:gpu|gang|group))"
     r"|spark\.memory\.offHeap\.size"
 )
 
@@ -101,24 +102,19 @@ def _with_default(section: ManifestSection, path: tuple[str, ...], value: object
 
 
 _AS_IN_A_POD: Final = (
-    "affinity nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()
+    "affinity hostNetwork nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()
 )
 _POD: Final = fields(
-    "instances cores coreRequest coreLimit memory memoryLimit memoryOverhead",
+    "instances cores coreRequest coreLimit hostNetwork memory memoryLimit memoryOverhead",
     "serviceAccount priorityClassName runtimeClassName schedulerName",
     gpu=fields("quantity", "name"),
     labels=FieldContent.LABELS,
     nodeSelector=FieldContent.LABELS,
-    affinity={"*": FieldContent.NAME},
+    affinity=fields(names="nodeAffinity podAffinity podAntiAffinity"),
     tolerations=fields("effect operator tolerationSeconds", "key value"),
     template=FieldContent.POD_TEMPLATE,
     securityContext=SECURITY_CONTEXT,
     podSecurityContext=SECURITY_CONTEXT,
-)
-_UNCHECKED: Final = (
-    ".spec.volumes[*].persistentVolumeClaim",
-    ".spec.volumes[*].ephemeral",
-    *(f".spec.{role}.{field}" for role in _ROLES for field in ("hostNetwork", "initContainers", "sidecars")),
 )
 _SIZE: Final = re.compile(r"(\d{1,12})(?:([kmgt])i?b?)?", re.IGNORECASE)
 _LEAST_OVERHEAD_MIB: Final = 384
@@ -157,7 +153,6 @@ class SparkApplicationReader(JobReader):
             ),
             derive=unread_spark_conf_field,
         ),
-        *_UNCHECKED,
     )
     controller = "spark-operator"
     name_label = _NAME_LABEL
@@ -187,6 +182,8 @@ class SparkApplicationReader(JobReader):
         unchecked = []
         if dynamic.path_if_true("enabled") and not executors:
             unchecked.append("its executors are created on demand (dynamic allocation), and were not checked")
+        if spec.at("nodeSelector").fields and any(spec.at(each, "nodeSelector").fields for each in _ROLES):
+            unchecked.append("its operator's webhook refuses spec.nodeSelector beside that of a role")
         if isinstance(unread := manifest.get(UNREAD), list):
             unchecked += (f"{each} in its sparkConf was not checked" for each in unread)
         return JobFacts(
@@ -205,6 +202,7 @@ class SparkApplicationReader(JobReader):
             if is_retried
             else None,
             unchecked=tuple(unchecked),
+            adds_ports=True,
         )
 
 
@@ -239,7 +237,7 @@ def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) 
     }
     container: dict[str, object] = {
         "name": role,
-        "image": "spark",
+        "image": pod.text("image") or spec.text("image") or "spark",
         "resources": {"requests": requests, "limits": limits},
     }
     if context := pod.at("securityContext").fields:

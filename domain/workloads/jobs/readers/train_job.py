@@ -15,9 +15,9 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.job_set import (
+    GANG_OF_JOBS,
     JOB_SET_NAME,
     PLACEMENT,
-    UNCHECKED_PATHS,
     JobSetReader,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
@@ -63,9 +63,7 @@ def _declare_runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
             metadata={**_METADATA, **_LABELS}, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)
         ),
     )
-    of_job_set = (f".spec.template{path}" for path in UNCHECKED_PATHS)
-    unchecked = ".spec.mlPolicy.flux", ".spec.podGroupPolicy.volcano", *of_job_set
-    return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), *unchecked)
+    return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), f".spec.template{GANG_OF_JOBS}")
 
 
 _CLUSTER_RUNTIME: Final = _declare_runtime_kind("ClusterTrainingRuntime", namespaced=False)
@@ -95,9 +93,7 @@ class TrainJobReader(JobReader):
                 status=fields(conditions=CONDITIONS),
             ),
         ),
-        ".spec.podSpecOverrides",
-        ".spec.podTemplateOverrides",
-    )  # the patches of versions 2.0 and 2.1
+    )
     named_kinds = (_CLUSTER_RUNTIME, _declare_runtime_kind("TrainingRuntime", namespaced=True))
     controller = "trainjob-controller"
     name_label = JOB_SET_NAME

@@ -3,13 +3,15 @@
 import re
 import shlex
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
+
+_PLUGINS_WITH_PORTS: Final = ("mpi", "pytorch", "ray")
 
 
 class VolcanoJobReader(JobReader):
@@ -26,6 +28,7 @@ class VolcanoJobReader(JobReader):
                 spec=fields(
                     "minAvailable",
                     "schedulerName priorityClassName",
+                    plugins=dict.fromkeys(_PLUGINS_WITH_PORTS, fields()),
                     tasks=fields(
                         "replicas minAvailable",
                         "name",
@@ -36,9 +39,6 @@ class VolcanoJobReader(JobReader):
                 status=fields(state=fields("phase reason lastTransitionTime", message=FieldContent.TEXT)),
             ),
         ),
-        ".spec.volumes",
-        ".spec.tasks[*].partitionPolicy",
-        ".spec.tasks[*].topologyPolicy",
     )
     controller = "vc-controller-manager"
     name_label = "volcano.sh/job-name"
@@ -72,6 +72,7 @@ class VolcanoJobReader(JobReader):
             order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
             resume=resume if phase in ("Aborting", "Aborted") else "",
+            adds_ports=any(each in spec.at("plugins").fields for each in _PLUGINS_WITH_PORTS),
         )
 
 

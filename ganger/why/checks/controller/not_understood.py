@@ -23,7 +23,7 @@ class UnreadOrUnparsedJobCheck(Check):
     """ganger cannot read the job's object.
 
     - `controller.notUnderstood`: A field of the job is invalid, its version is unknown, or its owners form a
-      cycle.
+      cycle. Or its JobKind gives no number of Pods for a role.
     - `controller.ownerUnknown`: The job is known only from owner references or Events, so ganger does not
       know how many Pods it wants.
     """
@@ -44,6 +44,13 @@ class UnreadOrUnparsedJobCheck(Check):
                 clauses=((doubted.problem,),),
                 not_judged=(doubted.ref.kind,),
                 remedies=(_CORRECT_KIND,) * doubted.violates_job_kind,
+            )
+        for sentence in (
+            top.facts.assumed if top.facts and case.job.missing and case.forked_at is None else ()
+        ):
+            summary = (sentence.removesuffix("."),)
+            yield Finding(
+                code=self.codes[0], status=Effect.UNKNOWN, topic=Topic.NOTE, summary=summary, clauses=()
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
         if (

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import islice
-from typing import NamedTuple
+from operator import is_
+from typing import Final, NamedTuple
 
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import (
@@ -16,6 +17,7 @@ from ganger.domain.creation.quotas import (
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.wait import MAX_LISTED_JOBS
@@ -24,18 +26,19 @@ from ganger.why.checks.creation.template_check import is_creation_deferred, pods
 
 
 class QuotaUse(NamedTuple):
-    """The usage of a ResourceQuota by each known Pod, plus the rest that its status counts (`unseen`)."""
+    """A quota's usage by each known Pod, their sum, and the rest that its status counts (`unseen`)."""
 
     pods: list[tuple[Pod, dict[str, int]]]
+    seen: Counter[str]
     unseen: Counter[str]
 
     def total(self, *, staying: bool = False) -> Counter[str]:
         """Return the total usage; with `staying`, without the Pods that are being deleted."""
-        total = Counter(self.unseen)
-        for pod, usage in self.pods:
-            if not staying or pod.deletion is None:
-                total.update(usage)
-        return total
+        leaving = (Counter(usage) for pod, usage in self.pods if pod.deletion is not None) if staying else ()
+        return self.seen + self.unseen - sum(leaving, Counter[str]())
+
+
+_NO_USE: Final = QuotaUse([], Counter(), Counter())
 
 
 def usage_by_quota(case: Case, quotas: Sequence[Json]) -> dict[str, QuotaUse]:
@@ -44,28 +47,45 @@ def usage_by_quota(case: Case, quotas: Sequence[Json]) -> dict[str, QuotaUse]:
     The API server uses a quota's status, which also counts Pods that ganger has not read. In a what-if, their
     usage stays fixed, and the usage of known Pods is recomputed.
     """
-    now = case.cached(_pod_usages_in_namespace)
-    before = now if case.original is None else case.original.cached(_pod_usages_in_namespace)
     uses = {}
     for quota in quotas:
-        seen = QuotaUse(_pod_usages_in_scope(before, quota), Counter())
-        unseen = Counter(parse_quota_amounts((quota.get("status") or {}).get("used"))) - seen.total()
-        pods = seen.pods
+        now = before = _usage_of_known_pods(case.original or case, quota, with_deleted=True)
         if case.original is not None:
-            pods = [each for each in _pod_usages_in_scope(now, quota) if each[0].deletion is None]
-        uses[quota["metadata"]["name"]] = QuotaUse(pods, unseen)
+            now = _usage_of_known_pods(case, quota, with_deleted=False)
+        used = Counter(parse_quota_amounts((quota.get("status") or {}).get("used")))
+        uses[quota["metadata"]["name"]] = now._replace(unseen=used - before.seen)
     return uses
 
 
-def _pod_usages_in_namespace(case: Case) -> list[tuple[Pod, Json, dict[str, int]]]:
-    prefix = f"{case.ref.namespace}/"
-    pods = [pod for key, pod in case.state.pods.items() if key.startswith(prefix)]
-    manifests = case.manifests_at([pod.manifest for pod in pods])
-    specs = ((pod, manifests[pod.manifest]["spec"]) for pod in pods)
-    return [
-        (pod, spec, {POD_OBJECTS: 1} if _has_ended_for_quota(case, pod) else pod_quota_usage(spec))
-        for pod, spec in specs
+def _usage_of_known_pods(case: Case, quota: Json, *, with_deleted: bool) -> QuotaUse:
+    """Return the usage by the Pods in a quota's scope.
+
+    `whatif` asks after adding the Pods of each job. So a fork remembers its last result, and adds to it.
+    """
+    key = _usage_of_known_pods, case.ref.namespace, canonical_json(quota.get("spec")), with_deleted
+    last: list[tuple[list[Pod], QuotaUse]] = (
+        case.cached(lambda _: [], key) if case.forked_at is None else case.state.cached(key, case.now, list)
+    )
+    records, prefix = list(case.state.pods.values()), f"{case.ref.namespace}/"
+    counted, use = last[0] if last else ([], _NO_USE)
+    if len(counted) > len(records) or not all(map(is_, counted, records)):
+        counted, use = [], _NO_USE
+    new = [
+        pod
+        for pod in records[len(counted) :]
+        if pod.key.startswith(prefix) and (with_deleted or not pod.deletion)
     ]
+    manifests, use = (
+        case.manifests_at([pod.manifest for pod in new]),
+        use._replace(pods=[*use.pods], seen=use.seen.copy()),
+    )
+    for pod in new:
+        if is_pod_in_quota_scope(spec := manifests[pod.manifest]["spec"], quota):
+            usage = {POD_OBJECTS: 1} if _has_ended_for_quota(case, pod) else pod_quota_usage(spec)
+            use.pods.append((pod, usage))
+            use.seen.update(usage)
+    last[:] = [(records, use)]
+    return use
 
 
 def _has_ended_for_quota(case: Case, pod: Pod) -> bool:
@@ -76,12 +96,6 @@ def _has_ended_for_quota(case: Case, pod: Pod) -> bool:
     return pod.terminal or (
         pod.deletion is not None and case.now > pod.deletion.at + 2 * pod.deletion.grace * SECOND
     )
-
-
-def _pod_usages_in_scope(
-    counted: Sequence[tuple[Pod, Json, dict[str, int]]], quota: Json
-) -> list[tuple[Pod, dict[str, int]]]:
-    return [(pod, usage) for pod, spec, usage in counted if is_pod_in_quota_scope(spec, quota)]
 
 
 # The other jobs that wait for the ResourceQuotas of a namespace.

@@ -97,7 +97,7 @@ def test_all_future_pods_of_appwrapper_ray_spark_and_jobset_are_derived(top, rol
         (new_job("RayCluster", **FROM_ZERO), "worker group gpu"),
         (new_job("RayJob", rayClusterSpec=FROM_ZERO), "worker group gpu"),
         (new_job("RayService", rayClusterConfig=FROM_ZERO), "worker group gpu"),
-        (new_job("RayJob", clusterSelector={"ray.io/cluster": "shared"}), "RayCluster"),
+        (new_job("RayJob"), "RayCluster"),
         (spark({"dynamicAllocation.enabled": "true"}), "executors"),
         (spark({"kubernetes.executor.podTemplateFile": "/t.yaml"}), "podTemplateFile"),
         (spark({"kubernetes.node.selector.pool": "a"}), "node.selector"),

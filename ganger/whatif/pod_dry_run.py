@@ -1,0 +1,212 @@
+"""Sends one Pod of each template of a job to an API server's dry run, and uses the Pod that comes back."""
+
+import dataclasses
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import deepcopy
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Finding, Quoted
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.resources import effective_requests
+from ganger.domain.kube.wording import first_few
+from ganger.domain.workloads.creation.refusals import CreationRefusal, parse_creation_refusal
+from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_view import JobView, view_of
+from ganger.domain.workloads.jobs.pods_of_jobs import PodMaker, owner_reference
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
+from ganger.domain.workloads.kubectl_apply import ServerRefusal
+from ganger.domain.workloads.validation.manifest_faults import is_built_in_kind
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
+from ganger.why.checks.creation.template_check import Objection, creation_refused_finding, resubmit_remedy
+
+_KUEUE: Final = "kueue.x-k8s.io/"
+_PLACING_FIELDS: Final = ("affinity", "nodeSelector", "schedulerName", "schedulingGates")
+_FIELDS_BY_REFUSAL: Final = {
+    Code.CREATION_PRIORITY_CLASS_MISSING: ("priorityClassName", "priority", "preemptionPolicy"),
+    Code.CREATION_RUNTIME_CLASS_MISSING: ("runtimeClassName",),
+    Code.CREATION_SERVICE_ACCOUNT_MISSING: ("serviceAccountName", "serviceAccount"),
+}
+_KINDS_BY_REFUSAL: Final = {Code.CREATION_LIMIT_RANGE: "LimitRange", Code.CREATION_POD_SECURITY: "Namespace"}
+"""The kinds whose objects decide a refusal that does not name them."""
+
+
+class PodDryRun(NamedTuple):
+    """An API server that admits Pods without storing them. `applied` are the objects that it lacks."""
+
+    send: Callable[[Manifest], Manifest | ServerRefusal]
+    applied: Collection[Ref]
+
+
+class AdmittedPods(NamedTuple):
+    """A job's roles with the templates that came back, and what the dry run adds to the job's answer.
+
+    `is_changed` means that a webhook changes what the Pods request, or where they may run.
+    """
+
+    roles: Sequence[PodRole]
+    refusals: Sequence[Finding] = ()
+    doubt: str = ""
+    notes: tuple[str, ...] = ()
+    is_changed: bool = False
+
+
+def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole]) -> AdmittedPods:
+    """Send the first Pod of each role. A role whose Pod gets no verdict keeps its template."""
+    admitted, doubts, notes, is_changed = list(roles), list[str](), list[str](), False
+    for index, role in enumerate(roles):
+        if not role.number or role.template is None:
+            continue
+        answer = _send_without_absent_objects(server, case, _first_pod(case, role))
+        pods = "its Pods" if len(roles) == 1 else f"its Pods of {role.name}"
+        if not isinstance(answer, ServerRefusal):
+            admitted[index] = role._replace(template=(template := _template_from(answer, role)))
+            doubts += unchecked_clauses(unchecked_fields_of_pod(template))
+            if changed := list(_changed_fields(case, role.template, template)):
+                notes.append(f"In a dry run, the API server changes the {first_few(changed)} of {pods}.")
+                is_changed = True
+        elif answer.missing_right_clause:
+            return AdmittedPods(roles, notes=(f"Its Pods were not sent: {answer.missing_right_clause}.",))
+        elif _is_left_to_own_checks(server, case, refusal := _parse_refusal(answer, case.now)):
+            notes.append(f"The dry run of {pods} ended early, and only ganger checked them: {answer.message}")
+        elif answer.is_verdict and _is_real_pod(case, role, refusal):
+            return AdmittedPods(roles, [_refusal_finding(case, role, pods, refusal)])
+        else:
+            doubts.append(f"the dry run of {pods} gave no verdict: {answer.message}")
+    over_quota = _exceeded_quota_findings(case, admitted) if is_changed else ()
+    return AdmittedPods(admitted, over_quota, next(iter(doubts), ""), tuple(notes), is_changed)
+
+
+def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -> Manifest | ServerRefusal:
+    """Send a Pod, and again without each reference to an object that the server does not have yet.
+
+    So the policies and webhooks that come later still see it. Kueue's webhook reads the Pod's owner.
+    """
+    left_out: Manifest = {}
+    while isinstance(answer := server.send(pod), ServerRefusal):
+        refusal = _parse_refusal(answer, case.now)
+        fields = (
+            _FIELDS_BY_REFUSAL.get(refusal.code, ()) if _is_left_to_own_checks(server, case, refusal) else ()
+        )
+        if any(name in pod["spec"] for name in fields):
+            left_out |= {name: pod["spec"].get(name) for name in fields}
+            pod["spec"] = {name: value for name, value in pod["spec"].items() if name not in fields}
+        elif not (_lacks_object(answer.message, [case.ref]) and pod["metadata"].pop("ownerReferences", None)):
+            return answer
+    return {
+        **answer,
+        "spec": {name: each for name, each in (answer["spec"] | left_out).items() if each is not None},
+    }
+
+
+def _first_pod(case: Case, role: PodRole) -> Manifest:
+    top = case.job.parts[0]
+    metadata = {
+        "namespace": case.ref.namespace,
+        "ownerReferences": [owner_reference(top.manifest or {}, top.uid)],
+    }
+    maker = PodMaker(case.ref.name[:200], metadata, taken=case.state.pods)
+    return next(maker.make_pods_for_role(role._replace(domains=None), role.template or {}))
+
+
+def _template_from(returned: Manifest, role: PodRole) -> Manifest:
+    """Return an admitted Pod without what is only its own, and without what Kueue adds to a bare Pod."""
+    written = (role.template or {}).get("metadata") or {}
+    of_one_pod = dict(role.naming.labels) if role.naming else {}
+    metadata = {
+        part: {
+            key: value
+            for key, value in (returned["metadata"].get(part) or {}).items()
+            if key in (written.get(part) or ()) or not (key in of_one_pod or key.startswith(_KUEUE))
+        }
+        for part in ("labels", "annotations")
+    }
+    spec = deepcopy(returned["spec"])
+    if gates := [each for each in spec.pop("schedulingGates", ()) if not each["name"].startswith(_KUEUE)]:
+        spec["schedulingGates"] = gates
+    _remove_merged_label_keys([spec.get("affinity"), spec.get("topologySpreadConstraints")])
+    return {"metadata": metadata, "spec": spec}
+
+
+def _remove_merged_label_keys(value: Any) -> None:
+    """Remove the requirements that an API server makes of `matchLabelKeys` and one Pod's labels."""
+    if isinstance(value, dict) and (selector := value.get("labelSelector") or {}).get("matchExpressions"):
+        keys = (*value.get("matchLabelKeys", ()), *value.get("mismatchLabelKeys", ()))
+        if rest := [each for each in selector.pop("matchExpressions") if each["key"] not in keys]:
+            selector["matchExpressions"] = rest
+    for inner in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        _remove_merged_label_keys(inner)
+
+
+def _changed_fields(case: Case, template: Mapping[str, Any], admitted: Manifest) -> Iterator[str]:
+    """Yield the names of what decides placement, and differs from what ganger expects of admission."""
+    before, after = template_as_created(case.state, case.ref.namespace, template)["spec"], admitted["spec"]
+    before.setdefault("schedulerName", DEFAULT_SCHEDULER)
+    yield from (name for name in _PLACING_FIELDS if (before.get(name) or None) != (after.get(name) or None))
+    if effective_requests(before) != effective_requests(after):
+        yield "requests"
+
+
+def _parse_refusal(answer: ServerRefusal, now: int) -> CreationRefusal:
+    said = Quoted(by="kube-apiserver", reason="FailedCreate", message=answer.message, since=now, last=now)
+    return parse_creation_refusal(said) or CreationRefusal(Code.CREATION_REFUSED, said, {})
+
+
+def _lacks_object(message: str, refs: Collection[Ref]) -> bool:
+    """Whether the API server, or a webhook that quotes it, says that one of these objects does not exist."""
+    pattern = r'\b{0}[\w.]* (?:"{1}" not|with name {1} was) found'
+    return any(
+        re.search(pattern.format(*map(re.escape, (ref.kind, ref.name))), message, re.I) for ref in refs
+    )
+
+
+def _is_left_to_own_checks(server: PodDryRun, case: Case, refusal: CreationRefusal) -> bool:
+    """Whether a refusal is for a quota, or for an object that the change or the job's operator creates."""
+    is_of_operator = not is_built_in_kind(case.job.parts[0].manifest or {})
+    return (
+        refusal.code == Code.CREATION_QUOTA_EXCEEDED
+        or "status unknown for quota" in refusal.said.message
+        or _lacks_object(refusal.said.message, server.applied)
+        or (is_of_operator and refusal.code == Code.CREATION_SERVICE_ACCOUNT_MISSING)
+        or any(ref.kind == _KINDS_BY_REFUSAL.get(refusal.code) for ref in server.applied)
+    )
+
+
+def _is_real_pod(case: Case, role: PodRole, refusal: CreationRefusal) -> bool:
+    """Whether the controller's own Pod would get this refusal: an operator may compose or complete it."""
+    is_complete = is_built_in_kind(case.job.parts[0].manifest or {})
+    return bool(role.path) and (is_complete or refusal.code != Code.CREATION_INVALID_TEMPLATE)
+
+
+def _refusal_finding(case: Case, role: PodRole, pods: str, refusal: CreationRefusal) -> Finding:
+    remedy = resubmit_remedy(case, "as that message demands")
+    reason = re.sub(r'^pods "[^"]*" is forbidden: ', "", refusal.said.message)
+    objection = Objection(((f"the API server refuses {pods} in a dry run: {reason}",),), (remedy,))
+    return creation_refused_finding(case, refusal.code, role.number, [objection], None)
+
+
+@dataclasses.dataclass(frozen=True)
+class _CaseWithRoles(Case):
+    """A job whose missing Pods are those of `roles`."""
+
+    roles: tuple[PodRole, ...] = ()
+
+    @cached_property
+    def job(self) -> JobView:
+        return view_of(self.state, self.manifests_at, self.ref, self.makers)._replace(missing=self.roles)
+
+
+def _exceeded_quota_findings(case: Case, roles: Sequence[PodRole]) -> list[Finding]:
+    """Check the ResourceQuotas again: one Pod with a webhook's sidecar may pass where all do not."""
+    own = {each.name: getattr(case, each.name) for each in dataclasses.fields(Case) if each.init}
+    return [
+        each
+        for each in QuotaExceededCheck().run(_CaseWithRoles(**own, roles=tuple(roles)))
+        if each.needs_change
+    ]

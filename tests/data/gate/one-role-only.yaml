@@ -1,0 +1,12 @@
+apiVersion: ganger.dev/v1
+kind: JobKind
+metadata:
+  name: rlruns.ml.acme.io
+spec:
+  kind: RLRun
+  versions: [v1]
+  shortNames: [rl]
+  roles:
+    - path: .spec.learner
+      template: .template
+  suspend: .spec.paused

@@ -1,0 +1,171 @@
+"""`whatif` says "would start" only for what it has checked."""
+
+from copy import deepcopy
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.errors import BadRequest
+from ganger.testing.manifests import node, pod
+from support.commands.cli_world import Ganger
+from support.objects.sample_jobs import OWN_KIND, SAMPLES, template_of
+from support.paths import DATA
+from support.questions.submitting import as_written, whatif_submit
+from support.suite.rounds import rounds
+
+HOST = "kubernetes.io/hostname"
+REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
+CLUSTER = [
+    *(node(f"n{each}", cpu="64", memory="512Gi", gpu=8, labels={HOST: f"n{each}"}) for each in range(3)),
+    pod("probe", node="n0", namespace="team") | {"status": {"phase": "Running"}},
+]
+ON_ANY_HOST = {"nodeSelectorTerms": [{"matchExpressions": [{"key": HOST, "operator": "Exists"}]}]}
+PLACEMENT = {
+    "affinity": {"nodeAffinity": {REQUIRED: ON_ANY_HOST}},
+    "tolerations": [{"key": "a", "operator": "Exists"}],
+}
+MAPS_AND_HARMLESS = {"metadata", "limits", "requests", "selector", "rayStartParams", "emptyDir"}
+VALUES = st.sampled_from([0, False, {}, "rack", [{"a": 1}], {"schedulingPolicy": {"gang": {}}}])
+
+
+def objects_in(value, path=()):
+    if isinstance(value, dict):
+        yield path, value
+    for step, inner in value.items() if isinstance(value, dict) else enumerate(value):
+        if isinstance(inner, dict | list) and step not in MAPS_AND_HARMLESS:
+            yield from objects_in(inner, (*path, step))
+
+
+def written_with(kind, **of_pods):
+    written = deepcopy(list(map(as_written, SAMPLES[kind](2, 1).written)))
+    for path, each in list(objects_in(written)):
+        if "containers" in each or path[-1] in ("driver", "executor"):
+            each.update(deepcopy(of_pods))
+    return written
+
+
+@pytest.mark.slow(one_in=7)
+@pytest.mark.parametrize("kind", sorted(SAMPLES.keys() - {OWN_KIND}))
+@settings(max_examples=rounds(1, ci=1, full=6), deadline=None)
+@given(value=VALUES)
+def test_job_with_an_unknown_field_anywhere_is_never_said_to_start(kind, value):
+    volumes = {} if kind.startswith("Spark") else {"volumes": [{"name": "shm", "emptyDir": {}}]}
+    written = written_with(kind, **PLACEMENT, **volumes)
+    assert whatif_submit(CLUSTER, written).starts
+    for path, each in list(objects_in(written)):
+        each["rackAware"] = value
+        try:
+            job = whatif_submit(CLUSTER, written)
+            reason = job.not_judged if job.starts is None else ""
+        except BadRequest as refusal:
+            reason = str(refusal)
+        assert "rackAware" in reason, path
+        del each["rackAware"]
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize("kind", ["Job.batch", "JobSet.jobset.x-k8s.io", "RayJob.ray.io", OWN_KIND])
+@pytest.mark.parametrize(
+    ("part", "key", "starts"),
+    [
+        ("annotations", "gpu-memory", None),
+        ("annotations", "nvidia.com/use-gputype", None),
+        ("annotations", "yunikorn.apache.org/task-groups", None),
+        ("labels", "ray.io/gang-scheduling-enabled", None),
+        ("labels", "gpu-type", True),
+        ("labels", "example.com/gpu-cost-center", True),
+        ("annotations", "prometheus.io/scrape", True),
+    ],
+)
+def test_key_that_asks_for_gpus_or_a_gang_is_doubted(kind, part, key, starts):
+    written = written_with(kind)
+    for _, each in list(objects_in(written)):
+        if "containers" in each.get("spec", ()):
+            each["metadata"] = {part: {key: "1"}}
+    job = whatif_submit(CLUSTER, written)
+    assert (job.starts, key in job.not_judged) == (starts, starts is None)
+
+
+def near(rule, **term):
+    return {"affinity": {rule: {REQUIRED: [{"topologyKey": HOST, **term}]}}}
+
+
+BY_ROLE = {"labelSelector": {"matchLabels": {"role": "worker"}}}
+BY_REVISION = {"labelSelector": {}, "matchLabelKeys": ["pod-template-hash"]}
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize(
+    ("kind", "of_pods", "starts"),
+    [
+        ("Job.batch", {"hostNetwork": True}, True),
+        ("MPIJob.kubeflow.org", {"hostNetwork": True}, True),
+        ("TFJob.kubeflow.org", {"hostNetwork": True}, None),
+        ("RayCluster.ray.io", {"hostNetwork": True}, None),
+        ("SparkApplication.sparkoperator.k8s.io", {"hostNetwork": True}, None),
+        ("Job.batch", near("podAntiAffinity", **BY_ROLE), True),
+        ("Job.batch", near("podAffinity", **BY_ROLE), False),
+        ("RayCluster.ray.io", near("podAntiAffinity", **BY_ROLE), None),
+        ("RayCluster.ray.io", near("podAffinity", **BY_ROLE), None),
+        ("RayCluster.ray.io", near("podAntiAffinity", labelSelector={"matchLabels": {"app": "train"}}), True),
+        ("Deployment.apps", near("podAntiAffinity", **BY_REVISION), None),
+    ],
+)
+def test_ports_and_labels_that_a_controller_may_add_are_doubted(kind, of_pods, starts):
+    assert whatif_submit(CLUSTER, written_with(kind, **of_pods)).starts is starts
+
+
+def test_minimum_that_leaves_a_whole_role_without_a_node_is_no_start():
+    (job,) = written_with("MPIJob.kubeflow.org")
+    roles = job["spec"]["mpiReplicaSpecs"]
+    roles["Launcher"] = {"replicas": 1, "template": template_of(9)}
+    job["spec"]["runPolicy"] = {"schedulingPolicy": {"minAvailable": 1}}
+    assert whatif_submit(CLUSTER, [job]).not_judged.endswith("but no Pod of launcher does")
+
+
+def test_job_for_another_controller_is_no_start():
+    (job,) = written_with("Job.batch")
+    job["spec"]["managedBy"] = "example.com/other"
+    assert "example.com/other manages it" in whatif_submit(CLUSTER, [job]).not_judged
+
+
+OF_OWN_KIND = "rl30.yaml --from cluster.yaml --kinds"
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize(
+    ("arguments", "code", "said"),
+    [
+        ("jobset-scheduling.yaml --from cluster.yaml", 2, "the field spec.scheduling was not checked"),
+        ("jobset-delegated.yaml --from cluster.yaml", 2, "[scheduling.k8s.io/group-template-name]"),
+        ("torch-host-network.yaml --from cluster.yaml", 2, "the ports that its operator adds"),
+        ("mpi-job-role.yaml --from cluster.yaml", 2, "selects the label training.kubeflow.org/job-role"),
+        ("job-match-label-keys.yaml --from cluster.yaml", 0, "2 Pods Scheduled, on n1, n2"),
+        ("torch-min-available.yaml --from cluster.yaml", 1, "add 2 nodes like n1"),
+        ("preemptor.yaml --from cluster-138-budget.yaml", 0, "Pod/default/batch"),
+        ("podgroup-v1.yaml --from cluster.yaml", 1, "2 Pods in one rack"),
+        ("gpu-fraction.yaml --from cluster-kai-one-gpu.yaml", 2, "annotations[gpu-fraction] was not checked"),
+        (f"{OF_OWN_KIND} rooted-replicas.yaml", 2, ".spec.pools.size of its JobKind finds no count"),
+        (f"{OF_OWN_KIND} one-role-only.yaml", 2, "spec.pools[0].template, which no role"),
+        (f"{OF_OWN_KIND} one-role-only.yaml", 2, "1 Pod is assumed for learner"),
+        (f"{OF_OWN_KIND} wrong-group.yaml", 2, "is not used for RLRun.ml.acme.io: it declares RLRun.acme.io"),
+    ],
+)
+def test_gate_gives_the_exit_code_and_the_reason(arguments, code, said, capsys, monkeypatch):
+    monkeypatch.chdir(DATA / "gate")
+    result = Ganger(capsys, monkeypatch)("whatif", "--require-start", "-f", *arguments.split())
+    assert (result.code, said in result.unwrapped) == (code, True), result
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ("rlrun/ppo -f rl30.yaml --kinds one-role-only.yaml", "1 Pod is assumed for learner"),
+        ("unread", "for a job of a kind that is not declared, write KIND/unread"),
+    ],
+)
+def test_why_states_an_assumed_count_and_hints_at_an_undeclared_kind(arguments, said, capsys, monkeypatch):
+    monkeypatch.chdir(DATA / "gate")
+    result = Ganger(capsys, monkeypatch)("why", "-f", "cluster.yaml", *arguments.split())
+    assert said in result.unwrapped + result.err, result
