@@ -10,8 +10,11 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.scale_up import autoscaler_of
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_scope import (
     _has_listed_from_server,
+    has_listed_all,
     is_listing_forbidden,
     is_snapshot_without_history,
     readable_namespaces,
@@ -38,6 +41,9 @@ def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     if not state.node_records and not any(
         cluster.log.events_of_type(NodeAdded.__name__, until=state.position, limit=1)
     ):
+        is_complete = has_listed_all(state, NODE) or state.read_objects.get(NODE_POOL.name)
+        if is_complete and not any(state.bound_pods()) and autoscaler_of(state):
+            return None  # it is scaled to zero
         advice = "" if is_listing_forbidden(state, NODE) else f". {_SAVE_NODES}"
         return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
     if is_snapshot_without_history(state):

@@ -12,10 +12,11 @@ from ganger.cli.archives import display_name_of, first_line_of, rereadable_path
 from ganger.cli.console import ProgressBar, format_kind_counts, print_note, progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
+from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, summarize_missing_rights
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, has_listed_all, summarize_missing_rights
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import ObservationSource, ReadTally, open_file_source
 from ganger.sources.reading.merge_lists import diff_object_lists
@@ -239,6 +240,5 @@ def missing_data_notes(cluster: Cluster) -> list[str]:
     missing = [] if state.observed is None else list(state.observed.lacks)
     if not missing and not state.node_records:
         unsaved = "no Node was read, so ganger cannot tell what fits: save the Nodes, too"
-        is_running = state.observed is not None and state.observed.source == "api"
-        missing.append("the cluster has no Nodes" if is_running else unsaved)
+        missing.append("the cluster has no Nodes" if has_listed_all(state, NODE) else unsaved)
     return missing

@@ -1,12 +1,14 @@
 """The desired status of a pending Pod, and of a built-in PodGroup or CompositePodGroup."""
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
@@ -18,10 +20,26 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.node_pools import read_node_pools
+from ganger.domain.workloads.controllers.scale_up import (
+    autoscaler_of,
+    count_pods_without_room,
+    need_hidden_from_autoscaler,
+    predict_autoscaler_help,
+)
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.reporters.cluster_autoscaler import Distance
+from ganger.domain.workloads.reporters.karpenter import KARPENTER
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.schedule.api_requests import pod_api_path
 from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
 from ganger.schedule.status_patches import changed_conditions, find_condition
+
+WAITING_FOR_GANG: Final = "WaitingForGang"
+NO_SCALE_UP: Final = "UnschedulableWithoutScaleUp"
+"""The reasons of Pods for which no node must be bought. Autoscalers react only to `Unschedulable`."""
+
+_SIGNS_VALID_US: Final = 60 * SECOND
 
 
 class DesiredPodStatus(NamedTuple):
@@ -49,29 +67,56 @@ class DesiredPodStatus(NamedTuple):
 
 
 def desired_pod_status(
-    state: State, entity: Entity, pod: Pod, short: str = "", reserved: str = ""
+    state: State, entity: Entity, pod: Pod, short: str = "", reserved: str = "", futile: str = ""
 ) -> DesiredPodStatus | None:
     """Return the status that a pending Pod should have; None if there is nothing to write.
 
     `short` and `reserved` extend its message: on a partly bound gang, and on nodes reserved for another job.
+    `futile` says why new nodes would not start its gang.
     A Pod with scheduling gates is skipped, since the API server writes its condition.
     """
     if pod.spec.gates or pod.deletion is not None:
         return None
     condition = pod.condition
     if entity.gate is not None:
-        condition = StatusCondition("False", UNSCHEDULABLE, _gated_message(state, entity), entity.timestamp)
+        reason = NO_SCALE_UP if pod.group is None else WAITING_FOR_GANG
+        condition = StatusCondition("False", reason, _gated_message(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else DesiredPodStatus(pod.key, pod.uid, None, pod.nominated)
     elif condition.reason == UNSCHEDULABLE and (
         more := f"{_describe_gang_topology_labels(state, pod)} {reserved}".strip()
     ):
         condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {more}")
+    if futile and condition.reason == UNSCHEDULABLE:
+        message = f"{condition.message.removesuffix('.')}. {futile}"
+        condition = replace(condition, reason=NO_SCALE_UP, message=message)
     if short:
         condition = StatusCondition(
             "False", condition.reason, f"{short}; {condition.message}", condition.since
         )
     return DesiredPodStatus(pod.key, pod.uid, condition, pod.nominated)
+
+
+def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
+    """Say why an autoscaler's nodes would not start a refused gang; empty if they may, or there is none.
+
+    A gang with reserved nodes asks even at a limit, since Karpenter would else remove these empty nodes.
+    """
+    if entity.is_pod or entity.gate is not None or (group := state.group_of(entity.name)) is None:
+        return ""
+    pods = list(state.pending_pods_of(entity))
+    obstacle = need_hidden_from_autoscaler(state, pods)
+    has_limits = obstacle is None and any(each.limits for each in read_node_pools(state) or ())
+    if has_limits and not any(entity.name in each.entities for each in active_reservations(state, now)):
+        spare = len(pods) - max(state.count_missing_pods(group), 1)
+        lacking = count_pods_without_room(state, (pod.spec.shape for pod in pods), spare)
+        found = predict_autoscaler_help(state, KARPENTER, lacking).obstacle
+        obstacle = found if found and found.distance is Distance.LIMIT else None
+    if obstacle is None:
+        return ""
+    stamp = now // _SIGNS_VALID_US, bool(state.read_objects.get(NODE_POOL.name))
+    who = state.cached(futile_scale_up_message, stamp, lambda: autoscaler_of(state))
+    return who and f"{who} is not asked for nodes: {obstacle.why}."
 
 
 def _describe_gang_topology_labels(state: State, pod: Pod) -> str:

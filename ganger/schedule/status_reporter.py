@@ -37,8 +37,14 @@ from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.desired_status import desired_group_status, desired_pod_status, ignored_topology_message
+from ganger.schedule.desired_status import (
+    desired_group_status,
+    desired_pod_status,
+    futile_scale_up_message,
+    ignored_topology_message,
+)
 from ganger.schedule.kube_events import EventWriter
 from ganger.schedule.outdated_statuses import MAX_PER_TURN, OutdatedStatuses
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
@@ -53,6 +59,7 @@ _SETBACKS: Final = {
     ev.PreemptionPaused: EventType("PreemptionPaused", "Warning", "Preempting"),
     ev.HoldPaused: EventType("HoldPaused", "Normal", "Scheduling"),
 }
+_RECHECK_SCALE_UP_US: Final = 10 * SECOND
 GATED_DELAY_US: Final = 2 * SECOND
 """The delay before the Pods of a gated gang report it. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
@@ -144,6 +151,9 @@ class StatusReporter:
             case ev.PodGroupAdded() | ev.PodGroupUpdated() | ev.PodGroupDeleted():
                 self._groups.cancel_write(f"PodGroup/{payload.key}")
                 return (payload.key,)
+            case ev.ObjectObserved(kind=NODE_POOL.name) | ev.ObjectGone(kind=NODE_POOL.name):
+                self._outdated.invalidate_all()
+                return ()
             case ev.CompositePodGroupDeleted():
                 self._groups.cancel_write(f"CompositePodGroup/{payload.key}")
                 return ()
@@ -248,8 +258,10 @@ class StatusReporter:
         reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
             reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
+        if futile := futile_scale_up_message(state, entity, now):
+            self._due_us[entity.name] = now + _RECHECK_SCALE_UP_US  # a node that goes causes no new attempt
         for pod in state.pending_pods_of(entity):
-            wanted = desired_pod_status(state, entity, pod, short, reserved)
+            wanted = desired_pod_status(state, entity, pod, short, reserved, futile)
             if wanted is not None:
                 self._pods.set_desired(pod.key, wanted)
                 if entity.gate is not None and wanted.condition is not None:

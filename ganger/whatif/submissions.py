@@ -30,7 +30,7 @@ from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import (
-    adjust_for_extender_or_scale_up,
+    adjust_for_extender,
     job_assumption_sentences,
     may_fit_across_flavors,
     unchecked_job_clauses,
@@ -97,7 +97,8 @@ class Submission(NamedTuple):
         lasting = [
             each
             for each in self.findings
-            if not each.needs_change or each.code == Code.SCHEDULING_NO_SCHEDULER
+            if not (each.needs_change or each.code == Code.SCHEDULING_NODE_COMING)
+            or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
         if placed >= min(self.needed, case.job.needed or self.needed):
             return True, lasting
@@ -106,7 +107,9 @@ class Submission(NamedTuple):
         late = [
             each
             for each in found
-            if each.is_blocking and each.stage in stages and each.code != Code.SCHEDULING_NO_SCHEDULER
+            if (each.is_blocking or each.code == Code.SCHEDULING_NODE_COMING)
+            and each.stage in stages
+            and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]
         return False, [*lasting, *late] if late else self.findings
 
@@ -114,9 +117,7 @@ class Submission(NamedTuple):
         """Return whether the job starts, and its findings, at the end of `fork`."""
         case = None if self.is_blocked_before_scheduling else self.case_for_fork(fork)
         is_placed, findings = (False, self.findings) if case is None else self._placement_result(case)
-        findings, more = (
-            adjust_for_extender_or_scale_up(at, findings) if (at := case or self.blocked) else (findings, "")
-        )
+        findings, more = adjust_for_extender(at, findings) if (at := case or self.blocked) else (findings, "")
         audience = Audience(self.ref.namespace)
         shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in shown)

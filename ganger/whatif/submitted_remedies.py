@@ -13,20 +13,19 @@ from typing import Any, Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.findings.shown import ShownFinding, render_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import adjust_for_extender_or_scale_up, with_ample_extender_resources
+from ganger.whatif.unchecked import with_ample_extender_resources
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
-from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.question import findings_with_remedies
@@ -44,18 +43,18 @@ def with_remedies(
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.with_foreign_pods_queued()
-    limits = adjust_for_extender_or_scale_up(case, findings_of(case))[0]
     case = with_ample_extender_resources(case)
     search = findings_with_remedies(case, SearchBudget(None, late), all_pods=True)
-    remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
-    remedies += [each for each in search.remedies if each not in remedies]
+    remedies = search.remedies
     created = {ref for ref, change in applied.items() if change == "created"}
     if Ref.parse(job.subject) in created:
         remedies += _remedies_ignoring_bound_pods(case, {each.kind for each in remedies}, late)
         created.update(_fork_only_objects(case.job, before))
         remedies = [_adapt_to_unsubmitted_job(case, each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
-        remedies.sort(key=lambda each: (each.is_detail, each.kind != "changeTemplate"))
+        remedies.sort(
+            key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind != "changeTemplate")
+        )
     shown = filter(None, (_commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
     return replace(
         job,

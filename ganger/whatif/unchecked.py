@@ -1,13 +1,12 @@
 """What `whatif` assumed of a submitted job, and what it did not check."""
 
-from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.controllers.gangs import queue_names_of_job
@@ -17,33 +16,21 @@ from ganger.domain.workloads.controllers.kueue import (
     queue_name_of,
 )
 from ganger.domain.workloads.controllers.named_queues import named_queues
+from ganger.domain.workloads.controllers.scale_up import count_pods_without_room
 from ganger.domain.workloads.controllers.unlisted_capacity import (
     extender_resources,
-    predict_autoscaler_help,
     unlimited_resource_edits,
 )
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.autoscaler import is_lack_of_nodes
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
-_CAPACITY_CODES: Final = frozenset(
-    {
-        Code.SCHEDULING_AFFINITY,
-        Code.SCHEDULING_CORDONS,
-        Code.SCHEDULING_PORTS,
-        Code.SCHEDULING_RESOURCE_ABSENT,
-        Code.SCHEDULING_RESOURCE_MISSPELT,
-        Code.SCHEDULING_RESOURCES,
-        Code.SCHEDULING_TAINTS,
-        Code.SCHEDULING_TOPOLOGY,
-    }
-)
-"""The causes that more capacity can end."""
+_OF_UNKNOWN_RESOURCES: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_RESOURCE_MISSPELT)
 
 
 def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
@@ -95,52 +82,28 @@ def may_fit_across_flavors(
     return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
 
 
-def adjust_for_extender_or_scale_up(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
-    """Return updated findings, and a caveat if a scheduler extender or an autoscaler may provide room."""
+def adjust_for_extender(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
+    """Return updated findings, and a caveat if a scheduler extender may provide what the job lacks."""
     state, causes = case.state, [each for each in findings if each.needs_change]
-    are_lacks = (
-        one.code in _CAPACITY_CODES or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes
-    )
+    are_lacks = (is_lack_of_nodes(one) or one.code in _OF_UNKNOWN_RESOURCES for one in causes)
     if state.observed is None or not causes or not all(are_lacks):
         return findings, ""
     pods = [pod for each in unplaced_pods(case) for pod in each.pods]
-    hidden = extender_resources(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
-    spare = len(pods) + len(case.job.bound) - (needed_pod_count(case.job) or len(pods) + len(case.job.bound))
-    room, shapes = FreeRoom(state), Counter(_shape_without_resources(pod.spec.shape, hidden) for pod in pods)
-    lacking = +Counter(
-        {one: n - max(spare, 0) - room.count_fitting_shapes({one: n}) for one, n in shapes.items()}
-    )
-    if hidden and not lacking:
-        return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
-    if hidden:  # another lack is the cause
-        causes = [
-            each for each in findings_of(with_ample_extender_resources(case)) if each.needs_change
-        ] or causes
-        findings = [*causes, *(each for each in findings if not each.needs_change)]
-    codes = {each.code for each in causes}
-    if (
-        not pods
-        or (Code.SCHEDULING_RESOURCE_MISSPELT in codes and not hidden)
-        or (not lacking and any(map(_has_pod_affinity, shapes)))
+    if not (
+        hidden := extender_resources(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
     ):
         return findings, ""
-    cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can exclude any Pod
-    answers = (
-        predict_autoscaler_help(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes)
-        for each in cases
+    spare = len(pods) + len(case.job.bound) - (needed_pod_count(case.job) or len(pods) + len(case.job.bound))
+    if not count_pods_without_room(
+        state, (_shape_without_resources(pod.spec.shape, hidden) for pod in pods), spare
+    ):
+        return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
+    other_lacks = (
+        each
+        for each in findings_of(with_ample_extender_resources(case))
+        if each.needs_change or each.leaves_placement_open
     )
-    may_come, limit, way_out = max(answers)
-    if may_come:
-        return findings, f"the present nodes are not enough, but {may_come}"
-    summary, clause = ("Karpenter cannot add enough nodes",), (limit,)
-    at_limit = Finding(
-        code=Code.SCHEDULING_NO_SCALE_UP,
-        status=Effect.BLOCKS,
-        summary=summary,
-        clauses=(clause,),
-        remedies=(Remedy(kind=Fix.SCALE_UP, phrase=(way_out,)),),
-    )
-    return [*findings, at_limit] if limit else findings, ""
+    return [*(list(other_lacks) or causes), *(each for each in findings if not each.needs_change)], ""
 
 
 def with_ample_extender_resources(case: Case) -> Case:
@@ -153,11 +116,6 @@ def with_ample_extender_resources(case: Case) -> Case:
 
 def _shape_without_resources(shape: PodShape, resources: Container[str]) -> PodShape:
     return replace(shape, requests=tuple(each for each in shape.requests if each[0] not in resources))
-
-
-def _has_pod_affinity(shape: PodShape) -> bool:
-    """Return True if the Pod must be near other Pods, which a new node does not have."""
-    return bool(shape.peer and shape.peer.terms and shape.peer.terms.affinity)
 
 
 def _job_manifest(case: Case) -> Mapping[str, Any]:

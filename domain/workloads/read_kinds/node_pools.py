@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, FieldContent, ReadKind, fields
 
 NODE_POOL: Final = ReadKind(
     Kind(name="NodePool", group="karpenter.sh", versions=("v1",), plural="nodepools", namespaced=False),
@@ -14,9 +14,12 @@ NODE_POOL: Final = ReadKind(
             template=fields(
                 metadata=fields(labels=FieldContent.LABELS),
                 spec=fields(
-                    requirements=fields("operator", "key values"), taints=fields("effect", "key value")
+                    requirements=fields("operator", "key values"),
+                    taints=fields("effect", "key value"),
+                    nodeClassRef=fields("kind", "name"),
                 ),
             ),
-        )
+        ),
+        status=fields(conditions=CONDITIONS),
     ),
 )

@@ -19,11 +19,12 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
 from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
-from ganger.why.checks.common.free_room import FreeRoom, exceeds_empty_nodes
+from ganger.why.checks.common.free_room import exceeds_empty_nodes
 from ganger.why.counterfactuals.protected_pods import is_system_pod
 from ganger.why.outlook.competing_jobs import (
     CompetingJobs,
@@ -46,7 +47,7 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
     prospect, is_single = prospect_of(case, findings), case.level > 0 and case.shared is None
     main, *others = findings
     if not (prospect.is_tested and prospect.outlook is Outlook.WAITING):  # else it gets another flavor later
-        main, *others = (_with_never_starts_clause(case, each, findings) for each in findings)
+        main, *others = (_with_never_starts_clause(each, findings) for each in findings)
     if is_single and main.is_blocking and (prospect.is_tested or main.never):
         only_lasting = prospect.outlook is Outlook.STUCK or not prospect.is_tested
         main = main.with_clauses_after_first(_resource_users_clauses(case, main, only_lasting=only_lasting))
@@ -55,7 +56,11 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
     if prospect.outlook is Outlook.WAITING:
         if not is_single:
             return [replace(main, summary=("it waits its turn; ", *main.summary)), *others]
-        return [_with_queue_position(case, _with_caveat_for_plain_job(case, main, findings)), *others]
+        main = _with_caveat_for_plain_job(case, main, findings)
+        runs_in_turn = main.code == Code.SCHEDULING_NO_SCALE_UP and any(
+            one.kind == Fix.WAIT for one in main.remedies
+        )
+        return [main if runs_in_turn else _with_queue_position(case, main), *others]
     main = _with_remaining_cause(case, main, prospect, findings)
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 
@@ -81,26 +86,17 @@ def _with_remaining_cause(
     if then and cause.never and case.level == 1:  # leave the lines to the cause that lasts
         main = replace(main, clauses=main.clauses[:1])
     lacks_nodes = cause.stage is Stage.SCHEDULING or cause.code == Code.QUEUE_TOPOLOGY
-    if cause.never and not _may_get_new_nodes(case, cause):
+    if cause.never:
         then = (*then, _EVEN_ALONE)
-    elif cause.is_contention and lacks_nodes and not _may_get_new_nodes(case, cause):
+    elif cause.is_contention and lacks_nodes and cause.code != Code.SCHEDULING_NO_SCALE_UP:
         then = (*then, ", even after all jobs that can end have ended")
     return replace(main, summary=(*main.summary, *then))
 
 
-def _with_never_starts_clause(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
-    if finding.never and is_certain(finding, findings) and not _may_get_new_nodes(case, finding):
+def _with_never_starts_clause(finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if finding.never and is_certain(finding, findings):
         return replace(finding, summary=(*finding.summary, _EVEN_ALONE))
     return finding
-
-
-def _may_get_new_nodes(case: Case, finding: Finding) -> bool:
-    """Return True if the job lacks nodes, and an autoscaler has answered its Pods."""
-    if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
-        return False
-    from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
-
-    return bool(autoscaler_replies_to_pods(case))
 
 
 def _with_caveat_for_plain_job(case: Case, main: Finding, findings: Sequence[Finding]) -> Finding:
@@ -113,7 +109,9 @@ def _with_caveat_for_plain_job(case: Case, main: Finding, findings: Sequence[Fin
 
     if deadlock := next(NodeDeadlockCheck().run(case, if_needing_each_other=True), None):
         return main.with_clauses_after_first([(_IF_TOGETHER, *deadlock.summary)])
-    if exceeds_empty_nodes(job._replace(pods_need_each_other=True), case.state, job.pending, None) or any(
+    may_grow = any(each.code == Code.SCHEDULING_NODE_COMING for each in findings)
+    together = job._replace(pods_need_each_other=True)
+    if (not may_grow and exceeds_empty_nodes(together, case.state, job.pending, None)) or any(
         each.needs_change for each in findings_left_for_job_alone(case_after_other_jobs(case, findings), ())
     ):
         return main.with_clauses_after_first(

@@ -16,6 +16,7 @@ from ganger.advising.scheduler_verdicts import (
 )
 from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
+from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Lane
 from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.past_cluster import PastCluster
@@ -55,6 +56,7 @@ class DryRunCycle:
             self.state.is_observe_only
             and self.reported.gang_system is not None
             and not self.reported.gang_system.schedules
+            and BELOW_MINIMUM.text not in self.reported.message  # as `ganger schedule` says of such a gang
         )
         return DryRunScheduler(
             self.cluster,

@@ -42,9 +42,12 @@ def findings_of(case: Case) -> list[Finding]:
     for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in findings):
             findings += check.run(case)
-    findings = without_forbidden_commands(
-        case.state, with_outdated_pods_remedy(case, _drop_scheduling_if_leader_ended(findings))
-    )
+    relevant = _drop_scheduling_if_leader_ended(findings)
+    if case.state.observed is not None:
+        from ganger.why.checks.scheduling.autoscaler import with_autoscaler_in_mind
+
+        relevant = with_autoscaler_in_mind(case, relevant)
+    findings = without_forbidden_commands(case.state, with_outdated_pods_remedy(case, relevant))
     unread = [
         finding for stage, some in checks.items() for finding in _unread_kinds_findings(case, stage, some)
     ]

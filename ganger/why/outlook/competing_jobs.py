@@ -15,9 +15,9 @@ from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
 from ganger.why.outlook.later_copies import copy_after_running_jobs
 

@@ -162,8 +162,19 @@ def _prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
         is_confirmed = any(
             each.agrees and each.is_blocking and each.stage is Stage.SCHEDULING for each in before
         )
-        doubts = (each for each in left if each.leaves_placement_open)
-        doubt = next((each for each in doubts if not is_confirmed or UNREAD_PODS in each.not_judged), None)
+        # A NodePool that may add the nodes is enough, unless its autoscaler leaves the Pods unanswered.
+        is_ignored = any(each.code == Code.SCHEDULING_NODE_COMING and each.is_unmodelled for each in before)
+        doubts = (
+            each
+            for each in left
+            if each.leaves_placement_open
+            and (
+                is_ignored or each.not_judged
+                if each.code == Code.SCHEDULING_NODE_COMING
+                else not is_confirmed or UNREAD_PODS in each.not_judged
+            )
+        )
+        doubt = next(doubts, None)
         return Prospect(Outlook.UNKNOWN if doubt else Outlook.WAITING, is_tested=True, doubt=doubt)
     found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True)
     needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING

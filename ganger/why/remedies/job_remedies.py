@@ -18,6 +18,7 @@ from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
 from ganger.domain.workloads.jobs.job_view import view_of
@@ -36,7 +37,6 @@ from ganger.why.case.job_edits import (
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import needs_only_resources
 from ganger.why.counterfactuals.search_context import combine_remedies
 

@@ -24,6 +24,7 @@ from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
@@ -45,6 +46,7 @@ _NOT_FIXED_BY_ROOM: Final = (
 )
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
 
+_OF_AUTOSCALER: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 _QUEUE_KINDS: Final = ("ClusterQueue", "Queue", "ResourceQuota")
 _ADDING_KINDS: Final = frozenset(("raiseQuota", "addNodes"))
 
@@ -129,6 +131,9 @@ class _RemedyTests:
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
+        is_at_zero = not self._case.state.node_records and self._case.state.read_objects.get(NODE_POOL.name)
+        if is_at_zero or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings):
+            findings = list(map(_without_added_nodes, findings))
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
         ]
@@ -322,6 +327,13 @@ def _without_useless_remedies(finding: Finding) -> Finding:
     return replace(finding, remedies=useful) if has_better else finding
 
 
+def _without_added_nodes(finding: Finding) -> Finding:
+    """Drop the advice to add nodes by hand, where an autoscaler provides them."""
+    return replace(
+        finding, remedies=tuple(one for one in finding.remedies if Fix.ADD_NODES not in one.kind.split("+"))
+    )
+
+
 def _with_remedies_unproved(finding: Finding) -> Finding:
     return replace(
         finding,
@@ -332,7 +344,7 @@ def _with_remedies_unproved(finding: Finding) -> Finding:
 def _needs_remedy_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == (Code.SCHEDULING_MINIMUM, Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
-    if finding.code in _NOT_FIXED_BY_ROOM:
+    if finding.code in (*_NOT_FIXED_BY_ROOM, Code.SCHEDULING_NODE_COMING):
         return False
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)
 

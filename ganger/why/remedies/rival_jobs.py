@@ -26,11 +26,11 @@ from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused_entities import Demand
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import (
     Rivalry,
     needs_only_resources,

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import BEHIND_CODES
+from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
@@ -47,7 +47,10 @@ def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBu
     if (wait := _wait_for_jobs_remedy(case, findings, budget)) is not None and not wait.remains:
         return wait
     runs_in_turn = case.job.bound and case.job.pods_need_each_other is None
-    return Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=(_IN_TURN,)) if runs_in_turn else None
+    kind = (
+        Fix.WAIT if findings[0].code == Code.SCHEDULING_NO_SCALE_UP else Fix.WAIT_FOR_JOBS
+    )  # after its cure
+    return Remedy(kind=kind, phrase=(_IN_TURN,)) if runs_in_turn else None
 
 
 def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:

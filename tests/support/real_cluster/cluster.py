@@ -45,6 +45,9 @@ _DEPLOYED = {
 }
 
 
+REFUSAL_REASONS = ("Unschedulable", "UnschedulableWithoutScaleUp", "WaitingForGang")
+
+
 def gang_labels(name: str, minimum: int) -> dict[str, str]:
     return {NAME_LABEL: name, MINIMUM_LABEL: str(minimum)}
 
@@ -63,7 +66,7 @@ def condition_of(manifest: Manifest, name: str = "PodScheduled") -> Manifest:
 
 
 def is_unschedulable(manifest: Manifest) -> bool:
-    return not node_of(manifest) and condition_of(manifest).get("reason") == "Unschedulable"
+    return not node_of(manifest) and condition_of(manifest).get("reason") in REFUSAL_REASONS
 
 
 def gangs_of(pods: dict[str, Manifest]) -> dict[str, list[Manifest]]:

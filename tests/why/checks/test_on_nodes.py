@@ -406,7 +406,7 @@ AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits 
         (
             [event("NotTriggerScaleUp", "new words", "cluster-autoscaler")],
             "noScaleUp",
-            "no node that would help",
+            "gives its reason in its message",
         ),
         (
             [event("FailedScheduling", AT_LIMITS, "karpenter", count=5)],

@@ -1,12 +1,17 @@
 """The last answer of Cluster Autoscaler or Karpenter to each Pod without a node."""
 
+from itertools import takewhile
 from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 from ganger.why.case.case import Case
@@ -18,24 +23,49 @@ SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
 
 
 def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
-    """Return each unbound Pod with the autoscaler's latest response; empty in a simulation or a what-if."""
-    if case.forked_at is not None or case.state.observed is None:
+    """Return each unbound Pod with the autoscaler's latest response; none in a simulated cluster.
+
+    For a node on its way, `said.since` is the time of the first scale-up in a row: Karpenter replaces a
+    NodeClaim that never registers. On a copy of the cluster, only refusals count that can still hold there.
+    """
+    if case.state.observed is None:
         return []
     replies = []
     for pod in unbound_pods(case):
-        answers = (
+        parsed = (
             cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
             for said in case.kube_events_about(pod.uid)
         )
-        if (answer := next(filter(None, answers), None)) and not _is_node_initialized(case, answer.node):
-            failures = (
-                events_about(case.state, karpenter.NODE_CLAIM_EVENT_NAMESPACE, answer.claim)
-                if answer.claim
-                else []
-            )
-            answer = _with_stalled_node_obstacle(case, pod, answer)
-            replies.append((pod, karpenter.failed_launch_answer(answer, failures[0]) if failures else answer))
+        answers = list(
+            takewhile(lambda each: not _is_node_initialized(case, each.node), filter(None, parsed))
+        )
+        if not answers:
+            continue
+        answer, in_a_row = answers[0], takewhile(lambda each: each.coming, answers)
+        since = min((each.said.since for each in in_a_row), default=answer.said.since)
+        answer = _with_stalled_node_obstacle(
+            case, pod, answer._replace(said=replace(answer.said, since=since))
+        )
+        if answer.claim and (
+            failures := events_about(case.state, karpenter.NODE_CLAIM_EVENT_NAMESPACE, answer.claim)
+        ):
+            answer = karpenter.failed_launch_answer(answer, failures[0])
+        if case.forked_at is None or not (answer.coming or _may_be_lifted(case, pod, case.forked_at)):
+            replies.append((pod, answer))
     return replies
+
+
+def _may_be_lifted(case: Case, pod: Pod, forked_at: int) -> bool:
+    """Whether a copy has a changed NodePool, or an emptied node whose share of a limit comes back."""
+    stored = case.state.read_objects.get(NODE_POOL.name, {}).values()
+    pools = (
+        each
+        for each in read_node_pools(case.state) or ()
+        if each.limits and not any(each.obstacles(pod.spec.shape))
+    )
+    return any(each.revision > forked_at for each in stored) or any(
+        each.has_nodes_to_replace(pod.spec.shape) for each in pools
+    )
 
 
 def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:

@@ -13,7 +13,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.reporters import kubelet
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter, kubelet
 from ganger.history.history import newest_event_of
 from ganger.history.observed_preemptions import ObservedPreemption, last_preemption_of_job
 from ganger.why.case.case import Case
@@ -34,7 +34,7 @@ class JobEndedCheck(Check):
     """A job has succeeded or failed, a part of it has failed, or its deadline is over.
 
     - `controller.failed`: The job has failed. The answer begins with what kept its Pods from running, even if
-      they were deleted. If an eviction used up a Job's `backoffLimit`, it names the preemptor.
+      they were deleted. If an eviction made it fail, the answer names the preemptor or the autoscaler.
     - `controller.childFailed`: A part of the job has failed, such as the last Job of a CronJob.
     - `controller.restarts`: A JobSet is restarting, and waits for its old Pods to end.
     - `controller.deadlineExceeded`: The job has exceeded `activeDeadlineSeconds`, which includes waiting
@@ -164,6 +164,14 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
             kind=Fix.RESUBMIT,
             phrase=("submit ", case.job.parts[0].ref, f" again, with {_IGNORE_DISRUPTIONS}"),
         )
+    elif scaled_down := _eviction_by_autoscaler(case, part.facts.failed if part.facts else None):
+        pod, quote, annotation = scaled_down
+        clauses = [
+            (f"{quote.by} evicted ", pod, " to remove its node, and that counts as a failure"),
+            *clauses[:2],
+        ]
+        again = f" again, with the annotation {annotation} on its Pods"
+        remedy = Remedy(kind=Fix.RESUBMIT, phrase=("submit ", case.job.parts[0].ref, again))
     return Finding(
         code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
@@ -183,6 +191,20 @@ def _eviction_that_failed(case: Case, part: JobPart, failure: Quoted | None) -> 
         return None
     found = last_preemption_of_job(case.cluster, case.state, part.ref, case.job.pods)
     return found if found and -SECOND <= failure.since - found.at <= _FAILS_AFTER_EVICTION_US else None
+
+
+def _eviction_by_autoscaler(case: Case, failure: Quoted | None) -> tuple[Ref, Quoted, str] | None:
+    """Return the Pod that a scale-down evicted just before a failure, its Event, and the protection."""
+    for pod, uid in (
+        _pods_with_events(case) if failure is not None and case.state.observed is not None else ()
+    ):
+        for said in case.kube_events_about(uid):
+            annotation = karpenter.disruption_protection(said) or cluster_autoscaler.scale_down_protection(
+                said
+            )
+            if annotation and failure and -SECOND <= failure.since - said.last <= _FAILS_AFTER_EVICTION_US:
+                return pod, said, annotation
+    return None
 
 
 def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:
@@ -208,23 +230,31 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
 
 
 def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
-    """Return the job's deleted Pod with the newest warning, and the warning; None if there is none.
-
-    Events are matched by Pod name, since the Job controller deletes the active Pods of a failed Job.
-    """
-    names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
+    """Return the job's deleted Pod with the newest warning, and the warning; None if there is none."""
     created = metadata_of(case.job.parts[0]).get("creationTimestamp")
     warnings = []
-    for uid, name in {
-        (about["uid"], about["name"]): None
-        for each in case.objects(KUBE_EVENT)
-        if (about := each["about"])["kind"] == "Pod" and any(own.fullmatch(about["name"]) for own in names)
-    }:
-        pod, events = Ref("Pod", case.ref.namespace, name), case.kube_events_about(uid)
+    for pod, uid in _pods_with_events(case):
+        events = case.kube_events_about(uid)
         said = kubelet.unresolved_startup_warning(events) or kubelet.warning_after_start(events)
         if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
             warnings.append((pod, said))
     return max(warnings, key=lambda each: each[1].last, default=None)
+
+
+def _pods_with_events(case: Case) -> list[tuple[Ref, str]]:
+    """Return the job's Pods that have Events, with their uids.
+
+    Events are matched by Pod name, too, since the Job controller deletes the active Pods of a failed Job.
+    """
+    names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
+    uids, about = {pod.uid for pod in case.job.pods}, (each["about"] for each in case.objects(KUBE_EVENT))
+    own = (
+        (Ref("Pod", case.ref.namespace, each["name"]), each["uid"])
+        for each in about
+        if each["kind"] == "Pod"
+        and (each["uid"] in uids or any(one.fullmatch(each["name"]) for one in names))
+    )
+    return list(dict.fromkeys(own))
 
 
 def _pod_name_pattern(part: JobPart) -> str:

@@ -28,6 +28,7 @@ from ganger.domain.quota.kai import (
     reclaimable_victims,
 )
 from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, to_spec_units
 from ganger.domain.workloads.queues.kai_shares import fair_shares_in
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
@@ -35,7 +36,6 @@ from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.scheduling_unit import SchedulingState
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,

@@ -1,60 +1,287 @@
-"""The reports of Cluster Autoscaler or Karpenter about the Pods that fit no node."""
+"""What Cluster Autoscaler or Karpenter does for a job that lacks nodes. Today's nodes are not all nodes."""
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
 
+from msgspec.structs import replace
+
+from ganger.advising.unread_kinds import unread_kinds_hint
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
+from ganger.domain.workloads.controllers.node_pools import read_node_pools
+from ganger.domain.workloads.controllers.scale_up import (
+    autoscaler_of,
+    count_pods_without_room,
+    nearest_obstacle,
+    need_hidden_from_autoscaler,
+    predict_autoscaler_help,
+)
 from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.reporters.cluster_autoscaler import Distance, ScaleUpAnswer, ScaleUpObstacle
+from ganger.domain.workloads.reporters.karpenter import KARPENTER
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, findings_from_pod_faults, untested_remedy
+from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
 from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, autoscaler_replies_to_pods
 
+_ANSWERS: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
+_LACKS: Final = frozenset(
+    {
+        Code.SCHEDULING_AFFINITY,
+        Code.SCHEDULING_CORDONS,
+        Code.SCHEDULING_PORTS,
+        Code.SCHEDULING_RESOURCE_ABSENT,
+        Code.SCHEDULING_RESOURCES,
+        Code.SCHEDULING_TAINTS,
+        Code.SCHEDULING_TOPOLOGY,
+    }
+)
+
 
 class AutoscalerReportCheck(Check):
-    """Reports what an autoscaler says about the Pods.
+    """Reports what an autoscaler says about the Pods. `with_autoscaler_in_mind` adds what its pools allow.
 
-    - `scheduling.nodeComing`: Cluster Autoscaler or Karpenter is adding a node. After 15 minutes, ganger
-      calls the node overdue.
-    - `scheduling.noScaleUp`: The autoscaler reports why it adds no node. If the cloud has no capacity for a
+    - `scheduling.nodeComing`: Cluster Autoscaler or Karpenter is adding nodes, or may add them. 15 minutes
+      after the first scale-up for a Pod, ganger calls its node overdue.
+    - `scheduling.noScaleUp`: The autoscaler adds no node that would help, by its own words or by its
+      NodePools. The answer names the pool that is nearest to success. If the cloud has no capacity for a
       NodeClaim, only Events in the namespace `default` show it.
     """
 
-    codes = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
+    codes = _ANSWERS
 
-    def run(self, case: Case) -> Iterable[Finding]:
-        answers = autoscaler_replies_to_pods(case)
-        if not answers or case.placement is None or case.placement.cause is None:
-            return ()
-        return findings_from_pod_faults(
-            case, ((pod, self._fault_from_autoscaler_reply(case, answer)) for pod, answer in answers)
+    def run(self, case: Case) -> Iterator[Finding]:
+        replies = autoscaler_replies_to_pods(case)
+        if (
+            not replies
+            or case.placement is None
+            or (case.placement.cause is None and case.state.node_records)
+        ):
+            return
+        coming, refused = (
+            [each for _, each in replies if each.coming],
+            [each for each in replies if not each[1].coming],
         )
+        if not refused:
+            yield _nodes_coming_finding(case, coming)
+            return
+        pod, answer = refused[0]
+        obstacle = _obstacle_in(case, pod, answer)
+        if obstacle and obstacle.distance is Distance.INSTANCE_TYPE and _suits_only_static_nodes(case, pod):
+            return
+        found = _no_scale_up_finding(case, len(refused), answer.autoscaler, obstacle, answer.said)
+        more = [(_describe_coming_nodes(coming),)] if coming else []
+        if answer.autoscaler == KARPENTER and not case.has_read_kind(NODE_POOL):
+            more.append((f"its NodePools were not read: {unread_kinds_hint(case.state, [NODE_POOL.kind])}",))
+        yield replace(found, clauses=(*found.clauses, *more))
 
-    def _fault_from_autoscaler_reply(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
-        who, quote = answer.autoscaler, answer.said
-        if answer.coming:
-            late = ("the node is overdue: it has not come within 15 minutes",)
-            is_late = case.now - quote.last > SCALE_UP_TIMEOUT_US
-            program = ClusterComponent(who, OperatorSignature(who.lower().replace(" ", "-")))
-            wait = untested_remedy(Fix.WAIT, "wait until the new node is ready")
-            return PodFault(
-                self.codes[0],
-                "must wait for a new node",
-                ((f"{who} {answer.coming}",), *([late] if is_late else [])),
-                (read_program_log_remedy(case, program),) if is_late else wait,
-                quote,
-                Effect.WAITS,
-            )
-        why = "; ".join(each.why for each in answer.obstacles) or "it finds no node that would help"
-        remedies = [each.remedy for each in answer.obstacles] or [
-            f"give {who} a kind of node that suits the Pods"
+
+def is_lack_of_nodes(finding: Finding) -> bool:
+    """Whether more nodes of the right kind would end this cause."""
+    is_of_room = finding.code == Code.SCHEDULING_ROOM and finding.resource is not None
+    return finding.needs_change and (finding.code in _LACKS or is_of_room)
+
+
+def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Return the findings with the autoscaler's answer, or with a prediction, before any lack of nodes."""
+    # Without any node, no filter refuses a Pod, so the lack has another code.
+    has_nodes = bool(case.state.node_records)
+    more = (
+        ()
+        if has_nodes
+        else (Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM, *[Code.SCHEDULING_MINIMUM] * _has_followers(case))
+    )
+    lacks = [one for one in findings if is_lack_of_nodes(one) or (one.needs_change and one.code in more)]
+    if not lacks or case.state.observed is None or not (who := autoscaler_of((case.original or case).state)):
+        return findings
+    pods, answer = (
+        _pods_without_nodes(case, lacks),
+        next((each for each in findings if each.code in _ANSWERS), None),
+    )
+    if answer is None and autoscaler_replies_to_pods(case):
+        return findings  # its Pods are meant for nodes that no autoscaler manages
+    if answer is None or answer.code == Code.SCHEDULING_NODE_COMING:
+        answer = _prediction(case, who, pods, lacks, answer)
+    if answer is None:
+        return findings
+    others = [each for each in findings if each not in lacks and each.code not in _ANSWERS]
+    absent = {each.resource for each in lacks if each.code == Code.SCHEDULING_RESOURCE_ABSENT}
+    lacks = [replace(each, never=False) for each in lacks if each.code != Code.SCHEDULING_RESOURCE_ABSENT]
+    is_cure = not any(each.needs_change and each.stage is Stage.SCHEDULING for each in others)
+    if answer.code == Code.SCHEDULING_NODE_COMING:
+        is_unanswered = answer.status is Effect.UNKNOWN and answer.is_unmodelled
+        if is_unanswered and not is_cure:  # its Pods may not have asked for nodes yet
+            return [*others, replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
+        return [*others, *(lacks if is_unanswered else ()), answer]
+    cures = tuple(replace(each, is_exact_repair=is_cure) for each in answer.remedies)
+    resource = next(filter(None, (*absent, *(each.resource for each in lacks))), None)
+    return [
+        *others,
+        replace(answer, remedies=cures, resource=resource),
+        *(lacks if has_nodes and not absent and answer.is_blocking else ()),
+    ]
+
+
+def _has_followers(case: Case) -> bool:
+    groups = (case.state.groups.get(pod.group or "") for pod in case.job.pending[:1])
+    return any(each and each.followers for each in groups)
+
+
+def _pods_without_nodes(case: Case, lacks: Sequence[Finding]) -> list[Pod]:
+    """Return the job's waiting Pods, and its future ones if a finding is about those."""
+    if all(each.status is Effect.BLOCKS and each.code != Code.SCHEDULING_ROOM for each in lacks):
+        return [pod for pod in case.job.pending if pod.deletion is None]
+    from ganger.why.case.planned_pods import plan_job_with_all_pods
+
+    return plan_job_with_all_pods(case).pods
+
+
+def _count_lacking(case: Case, pods: Sequence[Pod], *, is_later: bool = False) -> Counter[PodShape]:
+    total = len(pods) + len(case.job.bound)
+    spare = total - (needed_pod_count(case.job) or total)
+    return count_pods_without_room(case.state, (pod.spec.shape for pod in pods), spare, is_empty=is_later)
+
+
+def _prediction(
+    case: Case, who: str, pods: Sequence[Pod], lacks: Sequence[Finding], coming: Finding | None
+) -> Finding | None:
+    """Return what the autoscaler is expected to do; `coming` if nothing speaks against those nodes."""
+    if not pods:
+        return coming
+    codes, status = {each.code for each in lacks}, lacks[0].status
+    # A job that is not admitted yet will not need today's nodes and new ones at once.
+    lacking = _count_lacking(case, pods, is_later=status is Effect.WOULD_BLOCK and case.forked_at is None)
+    # If there is room by the counts, another rule excludes a Pod. A new node is beside no other Pod.
+    wishes: list[Mapping[PodShape, int]] = (
+        [lacking]
+        if lacking
+        else [
+            {shape: 1}
+            for shape in dict.fromkeys(pod.spec.shape for pod in pods)
+            if not _needs_neighbour(shape)
         ]
-        return PodFault(
-            self.codes[1],
-            "cannot get a new node",
-            ((f"{who} adds no node: {why}",),),
-            tuple(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in remedies),
-            quote,
+    )
+    outlooks = (predict_autoscaler_help(case.state, who, each) for each in wishes)
+    outlook = max(outlooks, key=lambda each: each.may_come, default=None)
+    if outlook is None or (codes == {Code.SCHEDULING_TAINTS} and not outlook.has_pools):
+        return coming  # without its pools, new nodes are taken to be like the old ones
+    obstacle = outlook.obstacle or (
+        need_hidden_from_autoscaler(case.state, pods) if outlook.may_come else None
+    )
+    if obstacle is not None and coming is not None and outlook.may_come:
+        warning = Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), is_exact_repair=True)
+        return replace(
+            coming,
+            status=Effect.BLOCKS,
+            is_unmodelled=True,
+            clauses=(*coming.clauses, (f"but {obstacle.why}",)),
+            remedies=(warning,),
         )
+    if coming is not None:
+        return coming
+    if obstacle is not None:
+        # A pool with a taint or other labels may be meant for other jobs than those on today's nodes.
+        is_meant = obstacle.distance in (Distance.LIMIT, Distance.NOT_READY, Distance.OTHER)
+        found = replace(
+            _no_scale_up_finding(case, lacking.total() or len(pods), who, obstacle, None), status=status
+        )
+        return (
+            found
+            if is_meant or Code.SCHEDULING_RESOURCE_ABSENT in codes or not case.state.node_records
+            else None
+        )
+    if not outlook.may_come:
+        return None
+    is_unanswered = status is Effect.BLOCKS and case.forked_at is None
+    ask = read_program_log_remedy(case, _component(who), "if no node comes, ")
+    return Finding(
+        code=Code.SCHEDULING_NODE_COMING,
+        status=Effect.UNKNOWN,
+        summary=("it needs new nodes",),
+        clauses=(
+            (f"the present nodes are not enough, but {outlook.may_come}",),
+            *([(f"no answer of {who} to its Pods was read",)] * is_unanswered),
+        ),
+        remedies=(ask,) * is_unanswered,
+        not_judged=() if outlook.has_pools else (who,),
+        is_unmodelled=is_unanswered,
+    )
+
+
+def _needs_neighbour(shape: PodShape) -> bool:
+    terms = shape.peer.terms.affinity if shape.peer and shape.peer.terms else ()
+    return any(each.topology_key == "kubernetes.io/hostname" for each in terms)
+
+
+def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:
+    """Whether the Pod fits an empty node of today, and no NodePool shows its devices."""
+    pools = read_node_pools(case.state)
+    is_of_no_pool = bool(pools) and all(each.doubt_about_devices(pod.spec.shape) for each in pools or ())
+    return is_of_no_pool and FreeRoom(case.state, is_empty=True).count_fitting_pods([pod]) > 0
+
+
+def _obstacle_in(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpObstacle | None:
+    """Return the obstacle of the pool that is nearest to success; None if the refusal is not understood."""
+    pools = read_node_pools(case.state) if answer.autoscaler == KARPENTER else None
+    if not pools or answer.claim or answer.said.reason != "FailedScheduling" or not answer.obstacles:
+        return min(answer.obstacles, key=lambda each: each.distance, default=None)
+    lacking = _count_lacking(case, [each for each in case.job.pending if each.deletion is None])
+    return nearest_obstacle(pools, pod.spec.shape, lacking[pod.spec.shape] or 1, answer.obstacles)
+
+
+def _no_scale_up_finding(
+    case: Case, count: int, who: str, obstacle: ScaleUpObstacle | None, said: Quoted | None
+) -> Finding:
+    why, cure, _, _, command = obstacle or ScaleUpObstacle(
+        "it gives its reason in its message", f"remove the cause that {who} names"
+    )
+    return Finding(
+        code=Code.SCHEDULING_NO_SCALE_UP,
+        status=Effect.BLOCKS,
+        summary=(f"{describe_pod_count(case, count)} cannot get a new node",),
+        clauses=((f"{who} {'adds no node' if said else 'cannot help'}: {why}",),),
+        said=said,
+        remedies=(Remedy(kind=Fix.SCALE_UP, phrase=(cure,), commands=(command,) if command else ()),),
+    )
+
+
+def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
+    first = min(coming, key=lambda each: each.said.since)
+    age, nodes = case.now - first.said.since, len({each.claim for each in coming})
+    pods = describe_pod_count(case, len(coming))
+    found = Finding(
+        code=Code.SCHEDULING_NODE_COMING,
+        status=Effect.WAITS,
+        summary=(f"{pods} must wait for {by_count(nodes, 'a new node', 'new nodes')}",),
+        clauses=((_describe_coming_nodes(coming),),),
+        said=first.said,
+        remedies=untested_remedy(
+            Fix.WAIT, f"wait until the new {by_count(nodes, 'node is', 'nodes are')} ready"
+        ),
+    )
+    if age <= SCALE_UP_TIMEOUT_US:
+        return found
+    late = (f"the node is overdue: the first scale-up was {format_duration(age)} ago",)
+    log = read_program_log_remedy(case, _component(first.autoscaler))
+    return replace(
+        found, status=Effect.BLOCKS, is_unmodelled=True, clauses=(*found.clauses, late), remedies=(log,)
+    )
+
+
+def _describe_coming_nodes(coming: Sequence[ScaleUpAnswer]) -> str:
+    first, claims = coming[0], {each.claim for each in coming}
+    return f"{first.autoscaler} " + (
+        f"starts {count_noun(len(claims), 'node')}" if len(claims) > 1 else first.coming
+    )
+
+
+def _component(who: str) -> ClusterComponent:
+    return ClusterComponent(who, OperatorSignature(who.lower().replace(" ", "-")))

@@ -16,6 +16,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import is_active
@@ -24,7 +25,6 @@ from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.deadlocks import deadlock_finding, is_idle_until_all_pods_run
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.unplaced_pods import describe_pending_if_same_role

@@ -17,17 +17,16 @@ from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.queues.kai import GPUS
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.node_health import (
     failing_driver_pod,
     read_pod_log_remedy,
     running_device_plugin_pod,
 )
 from ganger.why.checks.common.pod_faults import describe_pod_count, untested_remedy
-from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.unplaced_pods import (
     change_pod_spec_remedy,
@@ -89,7 +88,7 @@ class MissingResourceCheck(Check):
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
                 lack = self._diagnose_resource(case, resource, pods)
-                if lack is None or not _job_needs_these_pods(case, pods) or _is_autoscaler_adding_node(case):
+                if lack is None or not _job_needs_these_pods(case, pods):
                     continue
                 reported.add(resource)
                 yield Finding(
@@ -291,10 +290,6 @@ def _job_needs_these_pods(case: Case, pods: Sequence[Pod]) -> bool:
     """Return False if the gang can reach its minimum without `pods`."""
     job = case.job
     return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
-
-
-def _is_autoscaler_adding_node(case: Case) -> bool:
-    return any(answer.coming for _, answer in autoscaler_replies_to_pods(case))
 
 
 def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:

@@ -20,10 +20,11 @@ from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom, exceeds_empty_nodes
+from ganger.why.checks.common.free_room import exceeds_empty_nodes
 from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.scheduling.reserved_for_others import (
     UNLOGGED_HOLDS_MESSAGE,

@@ -19,6 +19,7 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
 from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdateLimits
 from ganger.domain.workloads.jobs.readers.apps import replica_set_sort_key
@@ -26,7 +27,6 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.job_parts import metadata_of
 
 

@@ -14,6 +14,7 @@ from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, total_request
+from ganger.domain.workloads.controllers.scale_up import autoscaler_of
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -206,11 +207,11 @@ def _why_flavor_fails_clauses(
 
 
 def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
-    """Yield a clause if all nodes of the flavor together have less than the job requests."""
+    """Yield a clause if all nodes of the flavor together have less than the job requests, for good."""
     flavor, resource = short.pair
     amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
     has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
-    if 0 < has < short.request:
+    if 0 < has < short.request and not autoscaler_of((queued.case.original or queued.case).state):
         yield (f"the nodes of flavor {flavor} have only {format_amount(resource, has)}{unit} in all",)
 
 
