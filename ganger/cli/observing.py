@@ -239,6 +239,9 @@ def missing_data_notes(cluster: Cluster) -> list[str]:
     state = cluster.state
     missing = [] if state.observed is None else list(state.observed.lacks)
     if not missing and not state.node_records:
+        from ganger.advising.unread_objects import find_unread_nodes
+
+        is_empty = has_listed_all(state, NODE) or find_unread_nodes(cluster, state) is None
         unsaved = "no Node was read, so ganger cannot tell what fits: save the Nodes, too"
-        missing.append("the cluster has no Nodes" if has_listed_all(state, NODE) else unsaved)
+        missing.append("the cluster has no Nodes" if is_empty else unsaved)
     return missing

@@ -57,8 +57,9 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
         if not is_single:
             return [replace(main, summary=("it waits its turn; ", *main.summary)), *others]
         main = _with_caveat_for_plain_job(case, main, findings)
-        runs_in_turn = main.code == Code.SCHEDULING_NO_SCALE_UP and any(
-            one.kind == Fix.WAIT for one in main.remedies
+        runs_in_turn = main.code == Code.SCHEDULING_NO_SCALE_UP and (
+            any(one.kind == Fix.WAIT for one in main.remedies)
+            or (main.said is None and case.job.pods_need_each_other is None)
         )
         return [main if runs_in_turn else _with_queue_position(case, main), *others]
     main = _with_remaining_cause(case, main, prospect, findings)

@@ -59,7 +59,10 @@ def findings_of(case: Case) -> list[Finding]:
             each for each in findings if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN)
         )
         return [*doubts, _pods_not_read_finding(case), *sort_headline_first([*ahead, *unread])]
-    is_explained = any(each.is_blocking or each.not_judged or each.doubts_start for each in findings)
+    is_explained = any(
+        each.is_blocking or each.not_judged or each.doubts_start or each.code == Code.SCHEDULING_NODE_COMING
+        for each in findings
+    )
     if not is_explained and not has_started(case, findings):
         findings.insert(0, _no_cause_finding(case))
     # The check of the queue has settled what that of the nodes must leave open.

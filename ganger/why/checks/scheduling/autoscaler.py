@@ -193,6 +193,8 @@ def _prediction(
         found = replace(
             _no_scale_up_finding(case, lacking.total() or len(pods), who, obstacle, None), status=status
         )
+        if obstacle.distance is Distance.LIMIT:  # some of its Pods may get a node
+            found = replace(found, summary=("it cannot get enough new nodes",))
         return (
             found
             if is_meant or Code.SCHEDULING_RESOURCE_ABSENT in codes or not case.state.node_records
