@@ -119,8 +119,11 @@ def _references_other_objects(pod: TrimmedPod) -> bool:
 
 
 REORDER_DELAY_S: Final = 0.2
-EARLY_POD_DELAY_S: Final = PAUSE_S + 0.01
-"""The delay of a Pod that goes early. An older change may lie in the socket of a reader that pauses."""
+EARLY_POD_DELAY_S: Final = 0.01
+"""The least delay of a Pod that goes early, in which the other watches can deliver an older change.
+
+A reader pauses after each arrival, while an older change may lie in its socket. The delay follows that pause.
+"""
 TICK_S: Final = 0.05
 """The interval in which `take` collects arrivals, so that many share one commit."""
 MAX_BUFFER_BYTES: Final = 8 << 20
@@ -136,7 +139,8 @@ class _Buffered(msgspec.Struct, frozen=True, gc=False):
     size: int
     arrival: Arrival
     depends_on: DependsOn = DependsOn.NOTHING
-    is_hurried: bool = False
+    early_s: float | None = None
+    """For a new Pod: from when it may go early."""
 
 
 class ChangeSorter:
@@ -150,6 +154,8 @@ class ChangeSorter:
         self._held: list[_Buffered] = []
         self._ready: list[_Buffered] = []
         self._shown: dict[Scope, int] = {}
+        self._last_arrival_s: dict[Scope, float] = {}
+        self._hurried_count = 0
         self._bytes = 0
         self._closed = False
         self._is_woken = False
@@ -165,7 +171,7 @@ class ChangeSorter:
             if self._closed:
                 return
             self._buffer_arrival(arrival, depends, is_hurried=is_hurried)
-            if self._is_full():
+            if self._is_full() or is_hurried:
                 self._changed.notify_all()
 
     def take(self, wait_s: float = TICK_S) -> tuple[list[Arrival], dict[str, float]]:
@@ -175,20 +181,14 @@ class ChangeSorter:
         wait.
         """
         with self._changed:
-            if early := self._new_pods_ready_to_skip_delay():
-                wait_s = min(wait_s, early[0].since_s + EARLY_POD_DELAY_S - self._now_s())
-            self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
-            self._is_woken = False
+            self._wait_for_arrivals(wait_s)
             if self._is_full() or self._closed:
                 self._release_up_to_version()
             else:
                 old = self._now_s() - REORDER_DELAY_S
                 overdue = [each.version for each in self._held if each.since_s <= old]
                 self._release_up_to_version(max([min(self._shown.values(), default=0), *overdue]))
-                old = self._now_s() - EARLY_POD_DELAY_S
-                if due := [
-                    each.version for each in self._new_pods_ready_to_skip_delay() if each.since_s <= old
-                ]:
+                if due := [version for at, version in self._early_releases() if at <= self._now_s()]:
                     self._release_up_to_version(due[-1])
             taken, self._ready = self._ready, []
             self._bytes -= sum(each.size for each in taken)
@@ -207,17 +207,35 @@ class ChangeSorter:
             self._closed = True
             self._changed.notify_all()
 
+    def _wait_for_arrivals(self, wait_s: float) -> None:
+        """Wait so long, unless a new Pod is due earlier, also one that arrives meanwhile."""
+
+        def is_over() -> bool:
+            return self._is_full() or self._closed or self._is_woken
+
+        until, count = self._now_s() + wait_s, self._hurried_count
+        if not self._early_releases():  # only the first new Pod is looked at: that takes a pass over all
+            self._changed.wait_for(lambda: is_over() or self._hurried_count != count, wait_s)
+        if (early := self._early_releases()) or self._hurried_count != count:
+            self._changed.wait_for(is_over, min([until, *(at for at, _ in early)]) - self._now_s())
+        self._is_woken = False
+
     def _is_full(self) -> bool:
         return self._bytes >= MAX_BUFFER_BYTES
 
     def _buffer_arrival(self, arrival: Arrival, depends: DependsOn, *, is_hurried: bool) -> None:
-        scope, size = arrival.scope, _OVERHEAD_BYTES
+        scope, size, early_s = arrival.scope, _OVERHEAD_BYTES, None
+        if is_hurried:
+            pauses = (at + PAUSE_S for other, at in self._last_arrival_s.items() if other != scope)
+            early_s = max([self._now_s(), *pauses]) + EARLY_POD_DELAY_S
+            self._hurried_count += 1
+        self._last_arrival_s[scope] = self._now_s()
         if isinstance(arrival, Changed):
             size += arrival.size
             self._shown[scope] = version = max(
                 parse_resource_version(arrival.version), self._shown.get(scope, 0)
             )
-            self._held.append(_Buffered(version, self._now_s(), size, arrival, depends, is_hurried))
+            self._held.append(_Buffered(version, self._now_s(), size, arrival, depends, early_s))
         elif isinstance(arrival, WatchBegan | WatchBroke):
             self._held.append(_Buffered(self._shown.setdefault(scope, 0), self._now_s(), size, arrival))
         else:
@@ -230,9 +248,10 @@ class ChangeSorter:
                 self._shown[scope] = parse_resource_version(arrival.version)
         self._bytes += size
 
-    def _new_pods_ready_to_skip_delay(self) -> list[_Buffered]:
-        """Return the buffered new Pods that need not wait for other watches to catch up, in order."""
-        if not any(each.is_hurried for each in self._held):
+    def _early_releases(self) -> list[tuple[float, int]]:
+        """Return the time and the version of each new Pod that need not wait for other watches, in order."""
+        new = [(each.early_s, each.version) for each in self._held if each.early_s is not None]
+        if not new:
             return []
         of_jobs = (version for scope, version in self._shown.items() if is_job_kind(scope))
         jobs_reach = min(of_jobs) if JOBS in self._shown else 0
@@ -243,7 +262,7 @@ class ChangeSorter:
             or (each.depends_on is DependsOn.JOB_KINDS and each.version > jobs_reach)
         )
         first_waiting = min(waiting, default=math.inf)
-        return [each for each in self._held if each.is_hurried and each.version < first_waiting]
+        return [(at, version) for at, version in new if version < first_waiting]
 
     def _release_up_to_version(self, until: int | None = None) -> None:
         self._held.sort(key=_version)

@@ -18,6 +18,7 @@ from ganger.record.change_sorter import (
     ChangeSorter,
 )
 from ganger.sources.api_server.watches import parse_pod_watch_line
+from ganger.sources.http_client.bursts import PAUSE_S
 from ganger.testing.manifests import pod
 from support.real_cluster.cluster import gang_labels
 
@@ -81,7 +82,7 @@ def released_early(*arrivals: Arrival, hurries_pods: bool = True) -> list[int]:
     sorter = ChangeSorter(lambda: times[-1], hurries_pods=hurries_pods)
     before = put_and_take(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
     assert not any(isinstance(each, Changed) for each in before)
-    times.append(EARLY_POD_DELAY_S)
+    times.append(PAUSE_S + EARLY_POD_DELAY_S)
     return [int(each.version) for each in put_and_take(sorter) if isinstance(each, Changed)]
 
 
@@ -149,6 +150,33 @@ def test_new_pod_that_references_another_object_is_not_released_early(fields) ->
 def test_new_pod_is_released_early_unless_it_or_older_change_needs_ordering(arrivals, released) -> None:
     assert released_early(*arrivals) == released
     assert released_early(*arrivals, hurries_pods=False) == []
+
+
+@pytest.mark.parametrize("quiet_s", [0, PAUSE_S / 2, 10 * PAUSE_S])
+def test_new_pod_goes_early_once_no_other_reader_can_still_be_pausing(quiet_s) -> None:
+    times = [0.0]
+    sorter = ChangeSorter(lambda: times[-1], hurries_pods=True)
+    put_and_take(sorter, WatchBegan(NODES, 0))
+    times.append(quiet_s)
+    put_and_take(sorter, new := pod_change(10))
+    due = max(quiet_s, PAUSE_S) + EARLY_POD_DELAY_S
+
+    times.append(due - 0.001)
+    assert put_and_take(sorter) == []
+    times.append(due)
+    assert put_and_take(sorter) == [new]
+
+
+def test_new_pod_ends_a_wait_that_has_begun_before_it() -> None:
+    sorter, taken = ChangeSorter(hurries_pods=True), []
+    put_and_take(sorter, WatchBegan(NODES, 0))
+    consumer = Thread(target=lambda: taken.extend(sorter.take(3600)[0]), daemon=True)
+    consumer.start()
+    consumer.join(0.05)
+    sorter.put(new := pod_change(10))
+    consumer.join(60)
+
+    assert taken == [new]
 
 
 SCOPES = st.sampled_from([PODS, NODES])

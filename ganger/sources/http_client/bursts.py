@@ -13,11 +13,12 @@ PAUSE_S: Final = 0.04
 
 
 class BurstReader(io.RawIOBase):
-    """Reads a socket stream in bursts to save cpu: it sleeps briefly whenever no data is waiting."""
+    """Reads a socket stream in bursts to save cpu: it sleeps briefly if no data waits after a line."""
 
     def __init__(self, stream: io.BufferedReader, pause: Callable[[float], object] = time.sleep) -> None:
         self._stream = stream
         self._pause = pause
+        self._is_inside_line = False
         self._arrivals = DefaultSelector()
         self._arrivals.register(stream, EVENT_READ)
 
@@ -25,11 +26,12 @@ class BurstReader(io.RawIOBase):
         return True
 
     def readinto(self, buffer: "WriteableBuffer") -> int:
-        if not self._arrivals.select(0):
+        if not (self._is_inside_line or self._arrivals.select(0)):
             self._pause(PAUSE_S)
         view = memoryview(buffer)
         piece = self._stream.read1(len(view))  # readinto1 can wait although it has bytes
         view[: len(piece)] = piece
+        self._is_inside_line = not piece.endswith(b"\n")
         return len(piece)
 
     def close(self) -> None:

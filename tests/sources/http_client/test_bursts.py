@@ -21,3 +21,14 @@ def test_reader_pauses_only_after_draining_stream_and_withholds_no_data() -> Non
         server.close()
         assert bursts.read(2) == b""
     assert stream.closed
+
+
+def test_reader_does_not_pause_inside_a_line() -> None:
+    server, client = socket.socketpair()
+    stream = client.makefile("rb")
+    pauses: list[float] = []
+    with server, client, BurstReader(stream, pauses.append) as bursts:
+        server.sendall(b"head\nfirst half, second half\n")
+        stream.readline()  # the rest is buffered, so the socket has nothing to read
+
+        assert (bursts.read(12), bursts.read(99), len(pauses)) == (b"first half, ", b"second half\n", 1)
