@@ -31,7 +31,7 @@ class RecorderResumeState:
     """The saved state from which a cluster recorder resumes, stored as numbered pages.
 
     Methods raise Forbidden once another recorder has taken over, StaleEpoch if `lease_epoch` is given and
-    outdated, and StoreWentBack if a committed page is gone.
+    outdated, and StoreWentBack if a committed page is gone, because the next page would build on it.
     """
 
     def __init__(self, store: Store, stream: str, lease_epoch: int | None = None) -> None:

@@ -171,7 +171,10 @@ def _check_head(reached: LogHead, claimed: LogHead, last: int) -> None:
 
 
 def _unreadable_event_error(log: EventLog, after: int, until: int, error: StoreDamaged) -> CorruptLog:
-    """Read events one by one to locate the damaged one, and return a CorruptLog for its position."""
+    """Read events one by one to locate the damaged one, and return a CorruptLog for its position.
+
+    A normal read fetches a whole page of events, so its error does not show which event is damaged.
+    """
     for position in range(after + 1, until + 1):
         try:
             if log.get(position) is not None:

@@ -149,7 +149,11 @@ def _path_and_namespace_rights(route: str, request: Request) -> list[Right]:
 
 
 def _queried_namespace_rights(request: Request) -> Iterator[Right]:
-    """Yield the right to list Pods in each namespace that the request's query names."""
+    """Yield the right to list Pods in each namespace that the request's query names.
+
+    Without this check, an empty answer about a namespace that the user may not see would suggest that all is
+    well there.
+    """
     return map(list_pods_right, filter(None, request.query_params.getlist("namespace")))
 
 

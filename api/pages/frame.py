@@ -57,7 +57,7 @@ WHOLE_CLUSTER: Final[tuple[str, ...]] = ()
 
 
 class PageRoute(PastStateRoute):
-    """A route that renders its errors as HTML. Pages with explanations have a concurrency limit."""
+    """A route that renders its errors as HTML. Explanations can be slow, so their concurrency is limited."""
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
         explains = "name" in request.path_params
@@ -82,7 +82,10 @@ class PageRoute(PastStateRoute):
 
 
 async def _redirect_to_exact_time(request: Request) -> Response | None:
-    """Redirect a URL with a time like `at=yesterday 14:30` to a permanent one; None if not needed."""
+    """Redirect a URL with a time like `at=yesterday 14:30` to a permanent one; None if not needed.
+
+    The redirect makes a saved or shared link show the same moment tomorrow.
+    """
     at = request.query_params.get("at")
     if not at or is_position_time_or_age(at):
         return None

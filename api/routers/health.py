@@ -55,7 +55,10 @@ def _ended_worker_errors(clusters: Clusters) -> list[str]:
 
 
 def _probe_response(request: Request, failed: Sequence[str], code: int) -> Response:
-    """Respond to a probe with `ok` or the errors. A server that requires tokens only logs the details."""
+    """Respond to a probe with `ok` or the errors.
+
+    A probe carries no token, so a server that requires tokens only logs the details.
+    """
     if failed and access_policy_of(request).authority is not None:
         log.warning("%s: %s", request.scope["path"], "; ".join(failed))
         return PlainTextResponse("[-]failed: see the server's log", status_code=code)

@@ -66,7 +66,10 @@ def needs_cluster_wide_right(subject: str) -> bool:
 
 
 class _NamespaceWords:
-    """The words in one namespace's manifests and messages. Each namespace has its own size limit."""
+    """The words in one namespace's manifests and messages.
+
+    Each namespace has its own size limit, so that one tenant cannot use up the limit of another.
+    """
 
     def __init__(self) -> None:
         self.last_seen = 0
@@ -204,7 +207,10 @@ def _claim_ref_namespace(event: _NamingLine) -> str | None:
 
 
 def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
-    """Yield the words in JSON fragments. Numbers, such as resourceVersions, count only as a `name`."""
+    """Yield the words in JSON fragments. Numbers, such as resourceVersions, count only as a `name`.
+
+    Numbers are left out elsewhere because each event brings a new resourceVersion.
+    """
     text = b" ".join(parts).decode()
     return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))
 

@@ -94,7 +94,10 @@ class QuotaContest:
         return fits and self.draft.has_topology_room(need.topology, gone)
 
     def _quota_blocked_by_failed_head(self, bid: QuotaBid) -> dict[FlavorResource, int]:
-        """Return the quota withheld from later Workloads for a queue head that found no victims."""
+        """Return the quota withheld from later Workloads for a queue head that found no victims.
+
+        The quota is withheld because the head could not reclaim it from those Workloads by preemption.
+        """
         tree, queue = self.draft.tree, bid.need.queue
         if queue.reclaim_within_cohort == "Any":
             return {}

@@ -120,7 +120,10 @@ class GangQueues:
         return list(path.values())
 
     def with_reported_usage_adjusted(self, before: "GangQueues") -> "GangQueues":
-        """Return a copy whose queue status usage reflects the simulated changes since `before`."""
+        """Return a copy whose queue status usage reflects the simulated changes since `before`.
+
+        The usage is computed here because no scheduler updates the status of a Queue in a simulation.
+        """
         queues = dict(self.queues)
         for name, queue in self.queues.items():
             if queue.reported:

@@ -38,7 +38,10 @@ def parse_job_kinds(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple
 
 
 def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
-    """Raise ValueError if a JobKind's kind is built in or already declared, even in another API group."""
+    """Raise ValueError if a JobKind's kind is built in or already declared, even in another API group.
+
+    Logs and answers name a job by its kind without the API group, so no two kinds may share a name.
+    """
     kind = declaration.declared_kind
     built_in = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
     taken = [(each, "is built in") for each in built_in]

@@ -336,7 +336,10 @@ class SkippingWorker(Worker):
         return True
 
     def schedule_due_entities(self) -> bool:
-        """Make one batch of scheduling decisions, ending where `Worker` would. False if none was due."""
+        """Make one batch of scheduling decisions, ending where `Worker` would. False if none was due.
+
+        The end must be the same because simulated kubelets act between two batches.
+        """
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
             return self._decide_under_policy(state, now)

@@ -272,5 +272,8 @@ class ChangeSorter:
 
 
 def _may_block_when_full(arrival: Arrival) -> bool:
-    """Return whether `put` may block. False for a reflector's first message, which the consumer sends."""
+    """Return whether `put` may block. False for a reflector's first message, which the consumer sends.
+
+    The consumer's thread also starts the reflectors, so it would wait for itself if the sorter is full.
+    """
     return not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")

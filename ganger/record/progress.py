@@ -61,7 +61,10 @@ class RecorderStats:
         self.stands_by, self.counted_at = True, time.monotonic()
 
     def adjust_object_count(self, scope: Scope, more: int) -> None:
-        """Add `more` (may be negative) to the object count of `scope`, never going below zero."""
+        """Add `more` (may be negative) to the object count of `scope`, never going below zero.
+
+        The floor is needed because after a restart, Kubernetes Events can be deleted that were never counted.
+        """
         more = max(more, -self._objects[scope])
         self._objects[scope] += more
         self.kinds[scope.resource].objects += more

@@ -90,7 +90,10 @@ log = logging.getLogger("ganger.recorder")
 
 
 class OtherNamespaces(GangerError):
-    """Raised when a recording is resumed with other namespaces than it began with."""
+    """Raised when a recording is resumed with other namespaces than it began with.
+
+    The record would otherwise keep objects of namespaces that are no longer watched.
+    """
 
 
 class Recorder:
@@ -399,7 +402,10 @@ class Recorder:
             figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
 
     def _events_committed_after(self, position: int) -> list[Event]:
-        """Return the events after `position`, to detect a commit that succeeded but was not acknowledged."""
+        """Return the events after `position`, to detect a commit that succeeded but was not acknowledged.
+
+        Writing the changes of such a commit again would log them twice.
+        """
         self._writer.resource_versions()  # waits for the transaction of a lost connection
         self._cluster.refresh()
         return [self._cluster.event(each + 1) for each in range(position, self._cluster.position)]

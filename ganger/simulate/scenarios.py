@@ -190,7 +190,10 @@ class _ScenarioRun:
         return []
 
     def step_expect(self, argument: Mapping[str, Any]) -> list[str]:
-        """Run the scheduler until idle, and return unmet expectations. The queue is checked beforehand."""
+        """Run the scheduler until idle, and return unmet expectations.
+
+        The active queue is checked first, because it is empty once the scheduler is idle.
+        """
         waiting = argument.get("queue")
         faults = self.check_active_queue(waiting) if waiting else []
         self.step_settle()

@@ -204,7 +204,10 @@ class TraceTable:
         return line.split(self.separator)
 
     def _split_fixed_columns(self, number: int, line: str) -> list[str]:
-        """Split a fixed-width line into cells, trying widths in bytes first, then in characters."""
+        """Split a fixed-width line into cells, trying widths in bytes first, then in characters.
+
+        Both are tried because programs in C count a width in bytes, and other programs in characters.
+        """
         for text, encoding in ((line.encode().decode("latin-1"), "latin-1"), (line, "utf-8")):
             if not any(text[end : end + 1].strip(" \r\n") for _, end in self._spans):
                 return [

@@ -80,7 +80,10 @@ def _describe_event(event: Event) -> str:
 
 
 def save_log_to_file(source: ReplaySource) -> Path:
-    """Write the log to a file named by its hash, unless it is a file already; return the path."""
+    """Write the log to a file, unless it is a file already; return the path.
+
+    The file is named by the log's hash, because one test can fail with many logs.
+    """
     if isinstance(source, ArchivedLog):
         return source.path
     beginning = source.log.read_start_with_events() if isinstance(source, StoredLog) else None

@@ -104,7 +104,10 @@ class Drain:
         return True
 
     def outcome(self, *, is_final: bool) -> DrainOutcome:
-        """Return the drain's result. Raises BadRequest if the run is over but Pods are not evicted."""
+        """Return the drain's result. Raises BadRequest if the run is over but Pods are not evicted.
+
+        The error stands for `kubectl drain`, which would wait for ever.
+        """
         state = self._fork.state
         blocker = next(map(self._blocked_eviction_message, self._remaining_pods()), "")
         if blocker and is_final:

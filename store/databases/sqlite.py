@@ -287,7 +287,7 @@ class SQLite:
 
 
 def initialize_file(engine: Engine) -> None:
-    """Set the page size and WAL mode of an SQLite file that has no tables yet."""
+    """Set the page size and WAL mode of an SQLite file without tables: the page size is fixed afterwards."""
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
         waits_ms = connection.exec_driver_sql("PRAGMA busy_timeout").scalar_one()
@@ -330,7 +330,10 @@ def _has_commits_in_wal(path: Path) -> bool:
 
 
 def _fail_if_file_changes(engine: Engine, path: Path) -> None:
-    """Make transactions raise StoreLocked if a file that was opened as immutable has changed since."""
+    """Make transactions raise StoreLocked if a file that was opened as immutable has changed since.
+
+    Such a file is read without locks and without its WAL, so a change makes the results wrong or stale.
+    """
     opened = path.stat().st_mtime_ns
     message = f"the store {path} was changed while it was read: start ganger again"
 

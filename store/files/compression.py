@@ -24,7 +24,10 @@ MAX_EXPANSION: Final = 1_000
 """How many times larger than a compressed file its content may be. For logs it is 5 to 100 times."""
 
 MAX_DUMP_EXPANSION: Final = 200
-"""The expansion limit for a gzip dump beyond `MAX_FILE_BYTES`. Pods shrink 50 times (zstd: over 300)."""
+"""The expansion limit for a gzip dump beyond `MAX_FILE_BYTES`.
+
+gzip looks back only 32 KiB, so even nearly equal Pods shrink just 50 times (zstd: over 300).
+"""
 
 MIN_COUNTED_BYTES: Final = 64 << 10
 """The size in bytes that a smaller file counts as."""

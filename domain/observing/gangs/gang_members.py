@@ -278,7 +278,10 @@ def to_present_pod(group: str, pod: TrimmedPod) -> PresentPod | None:
 
 
 class PresentPods:
-    """An index, by gang, of the Pods that have not ended and are not terminating."""
+    """An index, by gang, of the Pods that have not ended and are not terminating.
+
+    Equal Pods are counted together, so that a lookup takes no longer for a larger gang.
+    """
 
     def __init__(self, journal: Journal) -> None:
         self._pods = journal.open_dict("presentPods", str, PresentPod)

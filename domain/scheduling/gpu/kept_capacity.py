@@ -187,7 +187,10 @@ def _nodes_that_refused_job(state: State, job: _ExpectingJob) -> list[str]:
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
-    """Return the nodes on which a gang or service lost Pods. The replacement Pods try these nodes first."""
+    """Return the nodes on which a gang or service lost Pods.
+
+    The replacement Pods try these nodes first, because the job has already run there.
+    """
     if entity.is_pod and state.gpu.lost_replicas:
         replicas = state.gpu.lost_replicas.get(state.pods[entity.key].service or "", ())
         keep_us = (state.policy and state.policy.hold_for_lost_member_us) or 0

@@ -12,7 +12,10 @@ from ganger.domain.volumes.objects import VolumeObjects
 
 
 class ClaimIndex:
-    """An index of the Pods that use each claim. It is mutable, owned by one State, and unordered."""
+    """An index of the Pods that use each claim. It is mutable, owned by one State, and unordered.
+
+    Do not rely on the order of its entries: it differs after the State is loaded from a snapshot.
+    """
 
     def __init__(self, volumes: VolumeObjects, devices: DeviceObjects) -> None:
         self._pods_on: dict[str, dict[str, VolumeNeeds]] = {}

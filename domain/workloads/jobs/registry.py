@@ -78,7 +78,10 @@ def readers_in(state: State) -> ReadersByKind:
 
 @lru_cache(maxsize=32)
 def parse_declared_readers(*bodies: bytes) -> ReadersByKind:
-    """Return the built-in readers plus one for each logged JobKind. Skip JobKinds that do not parse."""
+    """Return the built-in readers plus one for each logged JobKind. Skip JobKinds that do not parse.
+
+    A JobKind may be redacted, or come from a later release. The general reader then reads its kind.
+    """
     declarations = []
     for body in bodies:
         with suppress(ValueError):

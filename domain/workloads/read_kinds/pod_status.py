@@ -52,7 +52,8 @@ def stored_trouble_status(state: State, pod: Pod) -> dict[str, Any] | None:
     """Return the stored `status` of a bound Pod that has failed or is blocked from running; else None.
 
     A status is also stored for a running init container, a restarted container and an unfinished postStart
-    hook. None is stored for an ordinary image pull or container creation.
+    hook. None is stored for an ordinary image pull or container creation. Restarts are stored because whether
+    a container has recovered depends on the time of the question.
     """
     found = state.read_objects.get(POD_STATUS.name, {}).get(pod.key)
     return None if found is None or found.uid != pod.uid else found.manifest["status"]

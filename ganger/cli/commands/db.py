@@ -134,7 +134,7 @@ def upgrade(settings: Settings) -> None:
 
 
 def _save_report_cache(store: "Store", name: str) -> None:
-    """Save the report cache for readers that cannot write. A failure only prints a note."""
+    """Save the report cache for readers that cannot write. It is only a cache, so a failure is a note."""
     from ganger.domain.errors import GangerError
     from ganger.report.projection import build_projection
     from ganger.worker.clocks import SystemClock

@@ -163,7 +163,10 @@ def command(
 
 
 def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:
-    """Read the manifests given with `-f`. Warn if one looks like a cluster dump, which needs `--from`."""
+    """Read the manifests given with `-f`. Warn if one looks like a cluster dump, which needs `--from`.
+
+    Users pass a dump here by mistake, because `-f` names the cluster in `ganger why`.
+    """
     context = click.get_current_context()
     named = (
         (context, ("sources", "context", "kubeconfig", "server")),

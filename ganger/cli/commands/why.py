@@ -150,7 +150,7 @@ def _print_unstarted_jobs(
 def _complete_job_name_on_server(
     target: NameQuery, settings: Settings, server: str, at: str | None
 ) -> NameQuery:
-    """Complete a bare name with its kind and namespace, from the server's list of unstarted jobs."""
+    """Complete a bare name from the server's unstarted jobs, since a server needs kind and namespace."""
     from ganger.cli.source.job_names import resolve_job_name
 
     with (

@@ -183,7 +183,11 @@ class SimulatedKueue:
             self._backlogs[queue.name].add(workload)
 
     def _run_admission_cycle(self) -> bool:
-        """Admit or preempt for the head of each queue. Return True if another cycle can change more."""
+        """Admit or preempt for the head of each queue. Return True if another cycle can change more.
+
+        Evicted Workloads queue again only after the cycle, so that their preemptor gets the freed quota
+        first.
+        """
         bids, moved = [], bool(self._returning)
         for backlog in self._backlogs.values():
             while (head := backlog.head(self._lowest_priority)) and head.key in self._finished:

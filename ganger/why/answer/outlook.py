@@ -222,7 +222,10 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
 
 
 def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
-    """Return a remedy that stops later jobs from starting first; None if none applies or for a snapshot."""
+    """Return a remedy that stops later jobs from starting first; None if none applies or for a snapshot.
+
+    Only a log over time, from a watch or an audit log, shows that later jobs keep starting first.
+    """
     state, queued = case.state, queued_workload(case)
     if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
         return None

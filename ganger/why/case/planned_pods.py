@@ -242,7 +242,10 @@ class _JobPlanner:
         return sets, next((each.clause for each in doubts if each.may_help), "")
 
     def _topology_constraint(self, roles: Sequence[PodRole]) -> GangTopology:
-        """Return the topology label that the Pod templates require; none if a queue places the job."""
+        """Return the topology label that the Pod templates require; none if a queue places the job.
+
+        A queue would turn that requirement into node selectors.
+        """
         required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
             from ganger.domain.observing.gangs.gang_members import (

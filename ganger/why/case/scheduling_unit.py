@@ -136,7 +136,7 @@ class SchedulingUnit(PendingPods):
     def fresh_refused_attempt(self) -> GroupAttempted | None:
         """Retry a refused unit on the current state; return the attempt if it fails again, else None.
 
-        The last logged attempt can be out of date.
+        A job is retried only when that can help, so its last logged attempt can be out of date.
         """
         entity = self.entity
         if entity is None or entity.gate is not None:

@@ -181,7 +181,11 @@ class _RemedyTests:
         return findings
 
     def _waits_for_stuck_member(self) -> bool:
-        """Return True if the job lacks Pods while a member is stuck, which may delay their creation."""
+        """Return True if the job lacks Pods while a member is stuck, which may delay their creation.
+
+        Remedies are then not searched: a Trial would create the replacement Pod at once, but the controller
+        may wait for the stuck Pod to end.
+        """
         is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 

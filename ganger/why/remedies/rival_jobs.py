@@ -288,7 +288,10 @@ def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> l
 
 
 def _rivals_taking_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
-    """Return the jobs that could take this job's nodes. A few with claims or affinity are simulated."""
+    """Return the jobs that could take this job's nodes.
+
+    A count of free resources ignores claims and affinity, so a few rivals with such rules are simulated.
+    """
     takers = set(rivalry.rivals_taking_room(Counter(each.demand for each in rivals)))
     entities = (each.entity for each in rivals if each.entity and each.demand in takers)
     unsure = islice((each for each in entities if _has_claims_or_affinity(plan, each)), _MAX_TRIED_RIVALS)

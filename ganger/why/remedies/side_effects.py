@@ -28,7 +28,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     """Return the remedy with the work that other jobs would lose by it, or None to discard it.
 
     It is discarded if it stops this job's Pods, protected Pods or the job that preempted this one, or deletes
-    a job that is already terminating. It is marked unproved if it needs a stuck Pod to end.
+    a job that is already terminating. It is marked unproved if it needs a stuck Pod to end, because a test
+    removes a deleted Pod at once.
     """
     ended = _pods_ended_by(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves

@@ -142,7 +142,10 @@ def _is_named_after(jobs: Container[str], name: str, *, is_pod: bool) -> bool:
 
 
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
-    """Return an object's owners, plus `job` if its labels or names point to that job as indirect owner."""
+    """Return an object's owners, plus `job` if its labels or names point to that job as indirect owner.
+
+    Labels and names count because the owners between the object and the job may not have been read.
+    """
     maker = OwnerMetadata.from_metadata(metadata)
     named = (
         [log_subject_of_job(job)] if job.name in maker.candidate_job_names(normalize_kind(job.kind)) else []

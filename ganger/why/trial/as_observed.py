@@ -46,7 +46,10 @@ def observed_events_for(
 
 
 def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
-    """Turn an "added" event into an "updated" event if the Pod or group already exists."""
+    """Turn an "added" event into an "updated" event if the Pod or group already exists.
+
+    The new Observer has not seen the objects of `state`, so it reports each of them as added.
+    """
     if isinstance(payload, ev.PodAdded) and payload.key in state.pods:
         return ev.PodUpdated(key=payload.key, group=payload.group, object=payload.object)
     if not isinstance(payload, ev.Added | ev.Updated) or not isinstance(payload.object, Raw):

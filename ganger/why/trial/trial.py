@@ -222,7 +222,10 @@ class Trial:
         return tuple(evicted)
 
     def _is_stuck_terminating(self, key: str) -> bool:
-        """Return True if the Pod is stuck terminating. In a simulation only the policy decides that."""
+        """Return True if the Pod is stuck terminating.
+
+        A simulated kubelet stops every Pod in time, so in a simulation only the policy declares a Pod stuck.
+        """
         state = self.state
         if state.observed is None:
             return key in state.gpu.setbacks.stuck

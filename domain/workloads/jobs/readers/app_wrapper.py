@@ -184,7 +184,10 @@ def _value_at_path(value: Any, path: str) -> Any:
 
 
 def _roles_with_unique_names(components: Sequence[Sequence[PodRole]]) -> tuple[PodRole, ...]:
-    """Merge the Pod roles of all components, numbering duplicate names and dropping template paths."""
+    """Merge the Pod roles of all components, numbering duplicate names and dropping template paths.
+
+    The paths are dropped because the stored AppWrapper lacks the components that they point into.
+    """
     names = Counter(role.name for roles in components for role in roles)
     return tuple(
         role._replace(name=role.name if names[role.name] == 1 else f"{role.name}-{index}", path=())

@@ -109,7 +109,8 @@ def _cluster_roles(spec: ManifestSection, labels: Mapping[str, str]) -> tuple[Po
 def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodRole, ...]:
     """Return the head, workers and submitter of a RayJob.
 
-    The API server defaults `submissionMode`. If a job with a status lacks it, no submitter is assumed.
+    The API server defaults `submissionMode`, so a job with a status lacks it only if the field was not
+    stored. No submitter is assumed then.
     """
     if "rayClusterSpec" not in spec.fields:
         return ()

@@ -216,7 +216,10 @@ def _will_be_resubmitted(state: str, policy: ManifestSection, status: ManifestSe
 
 
 def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) -> PodRole:
-    """Build the PodRole of the driver or the executors. A custom Pod template makes its Pods unknown."""
+    """Build the PodRole of the driver or the executors.
+
+    A custom Pod template makes its Pods unknown: Spark merges it with its own values, and ganger does not.
+    """
     pod, marks = spec.at(role), {"spark-role": role}
     if pod.at("template").fields:
         return PodRole(role, number, None, (), tuple(marks.items()))

@@ -19,7 +19,10 @@ MAX_EXAMINED_JOBS: Final = 100
 
 
 def should_examine_other_jobs(case: Case) -> bool:
-    """Return True if the answer says what the jobs in its way do: only a detailed one on one real job."""
+    """Return True if the answer says what the jobs in its way do: only a detailed one on one real job.
+
+    The other jobs are checked at level 0, so that their checks do not examine further jobs in turn.
+    """
     is_single = case.level > 0 and case.shared is None and case.forked_at is None
     return is_single and case.state.observed is not None
 

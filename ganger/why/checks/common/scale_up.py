@@ -93,7 +93,10 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
 
 
 def _is_node_initialized(case: Case, node: str) -> bool:
-    """Return True if `node` is ready and initialized. Karpenter also nominates such existing nodes."""
+    """Return True if `node` is ready and initialized.
+
+    Karpenter also nominates such existing nodes, because it judges each Pod of a gang alone.
+    """
     if node not in case.state.node_records:
         return False
     return is_node_ready(case, node) and not karpenter.is_node_initializing(

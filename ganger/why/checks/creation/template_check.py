@@ -145,7 +145,10 @@ def are_templates_readable(case: Case) -> bool:
 
 
 def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
-    """Return a remedy to submit the job again with changed templates. `change` edits each Pod spec."""
+    """Return a remedy to submit the job again with changed templates. `change` edits each Pod spec.
+
+    The job must be submitted again because few kinds allow a change of their Pod templates.
+    """
     part, paths = case.job.parts[0], [pods.role.path for pods in pods_to_create(case).pods]
     edits = () if change is None else template_edits(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")

@@ -138,7 +138,10 @@ def _incomplete_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | Non
 
 
 def _last_refusal_message(unit: SchedulingUnit) -> str:
-    """Return the message of the queue's last logged refusal, even in a what-if; empty if there is none."""
+    """Return the message of the queue's last logged refusal, even in a what-if; empty if there is none.
+
+    Only the messages of the queue are known here, so no change in a what-if lifts the refusal.
+    """
     return "" if unit.reported.last_refusal is None else unit.reported.last_refusal.words.message
 
 
@@ -149,7 +152,8 @@ def _message_blames_quota(unit: SchedulingUnit) -> bool:
 def _quota_or_capacity_finding(unit: SchedulingUnit, system: GangSystemAdapter) -> Finding:
     """Return the finding for Volcano's quota message, which can also mean that the cluster is full.
 
-    Used when the Queue objects do not explain the message. In a what-if, the finding is "cannot tell".
+    Used when the Queue objects do not explain the message. No test can then show whether a change lifts the
+    refusal, so in a what-if the finding is "cannot tell".
     """
     found = _over_quota_finding(unit, system)
     if unit.is_fork:

@@ -135,7 +135,10 @@ def _failed_to_bind(pod: Pod) -> bool:
 
 
 def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
-    """Return the finding for a scheduler error. It counts as blocking only once the job is stalled."""
+    """Return the finding for a scheduler error.
+
+    The scheduler retries and a new error may pass, so it counts as blocking only once the job is stalled.
+    """
     log = read_program_log_remedy(
         case, component_for_stage(case, Stage.SCHEDULING), remedy_prefix_unless_stalled(case, said)
     )

@@ -129,14 +129,20 @@ class PodsDoNotFitCheck(Check):
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:
-    """Return whether the dry run agrees with the scheduler; None if avoided nodes may explain a mismatch."""
+    """Return whether the dry run agrees with the scheduler; None if avoided nodes may explain a mismatch.
+
+    A dry run knows no avoided nodes, so it cannot contradict a refusal that counts those nodes as full.
+    """
     return unit.dry_run.agrees_with_scheduler or (
         None if unit.reported.mentions_avoided_nodes else unit.dry_run.agrees_with_scheduler
     )
 
 
 def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """Yield remedies for Pods that need a fraction of a GPU, which the general remedy search misses."""
+    """Yield remedies for Pods that need a fraction of a GPU, which the general remedy search misses.
+
+    The search misses them because such a Pod has no GPU in its resource requests.
+    """
     if unit.is_scheduled_by_ganger or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
     from ganger.why.trial.volcano_kai_rules import NO_SHARED_GPU

@@ -191,7 +191,10 @@ def _explain_minimum_above_job_size(case: Case, unit: SchedulingUnit, finding: F
 
 
 def _not_tried_finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:
-    """Build a finding that the job was not attempted. `agrees` is None if messages blame nodes or quota."""
+    """Build a finding that the job was not attempted. `agrees` is None if messages blame nodes or quota.
+
+    A scheduler that blames nodes or quota has tried the job, so it has found another cause than this finding.
+    """
     is_reported = unit.reported.refusal is not None and not causes_in_messages(unit.reported.messages)
     agrees = (
         (unit.reported.gating_system is not None or unit.dry_run.refuses_at_refusal_time)

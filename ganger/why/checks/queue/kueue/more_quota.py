@@ -47,7 +47,8 @@ def _raise_limit_remedies(
 ) -> Iterator[Remedy]:
     """Yield remedies that raise the limiting borrowingLimit, or the ClusterQueue's nominalQuota.
 
-    If the job exceeds even the unused quota, the new value covers only the job, not the usage of other jobs.
+    If the job exceeds even the unused quota, the new value covers only the job, because the present usage of
+    other jobs is no reason for a lasting quota.
     """
     tree, lacking = queued.quota_tree, dict[FlavorResource, int]()
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
