@@ -9,7 +9,7 @@ entity, and most of them can only be tried after some change. `Queue` has indexe
 decision nor an event costs anything for entities that it does not concern.
 
 Source: kube-scheduler 1.37, scheduling queue. A refused entity is retried only after a change that could
-help it: docs/decisions/0008-no-attempt-without-a-reason.md.
+help it: docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-change.md.
 """
 
 import enum

@@ -17,7 +17,7 @@ Rules about other Pods (affinity, spreading) see more than one node. Where it wo
 whether they matter, the entity is woken: a useless attempt is harmless, a missed change is not.
 
 Sources: the hints of kube-scheduler 1.37's plugins; for groups
-docs/decisions/0008-no-attempt-without-a-reason.md.
+docs/decisions/0008-a-rejected-gang-is-retried-only-after-a-relevant-change.md.
 """
 
 from collections.abc import Callable, Container, Mapping, Sequence
