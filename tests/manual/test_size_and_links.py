@@ -32,3 +32,17 @@ def test_pages_that_messages_and_comments_name_exist():
     named = {page for text in texts for page in re.findall(r"\bdocs/[\w/-]+\.md", text)}
     assert named
     assert sorted(page for page in named if not (REPO / page).is_file()) == []
+
+
+def test_each_decision_has_a_status_a_matching_file_name_and_one_row_in_the_index():
+    folder, rows = REPO / "docs/decisions", []
+    for page in sorted(set(folder.iterdir()) - {folder / "README.md"}):
+        header = re.match(r"# (\d+)\. (.+)\n\nStatus: accepted\.\n", page.read_text(encoding="utf-8"))
+        assert header, f"{page.name} does not begin with a title and a status"
+        number, title = header.groups()
+        words = re.findall(r"[a-z0-9]+", title.lower().replace("'", ""))
+        assert page.name == f"{int(number):04}-{'-'.join(words)}.md"
+        rows.append(f"| {number} | [{title}]({page.name}) |")
+    index = (folder / "README.md").read_text(encoding="utf-8")
+    assert rows
+    assert sorted(re.findall(r"^\| \d.*", index, flags=re.MULTILINE)) == sorted(rows)

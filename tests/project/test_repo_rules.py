@@ -27,10 +27,11 @@ PAGES = sorted(
         *(REPO / f"{name}.md" for name in ("README", "CONTRIBUTING", "CHANGELOG", "SECURITY")),
         *(REPO / "docs").glob("*.md"),
         *(REPO / "docs" / "reference").glob("*.md"),
+        *DECISIONS,
         REPO / "tests" / "README.md",
     ]
 )
-"""The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
+"""The pages for users and newcomers."""
 
 CODE_FOLDERS = tuple("api benchmarks deploy domain examples ganger migrations store tests".split())
 FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md", "source-map.md")
