@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.admission.check_stored import StoredManifestChecker
+from ganger.domain.admission.names import subdomain_errors
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import parse_amounts, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
@@ -18,7 +19,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PodTimes
 from ganger.domain.observing.known_objects import KnownObject
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.domain.state.stored_manifests import parse_pod_template_spec
+from ganger.domain.state.stored_manifests import parse_pod_template_spec, without_own_node
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.trimming.observed_manifests import digest_of
 from ganger.domain.workloads.trimming.trimmed_objects import (
@@ -90,7 +91,10 @@ class EncodedPod:
         body = msgspec.Raw(canonical_json(manifest))
         if not _has_well_formed_metadata(pod):
             StoredManifestChecker().check(POD.name, pod.metadata.key, body)
-        _validate_template_once(template.without_images)
+        checked, node = template.without_images, pod.spec.node_name
+        if pod.spec.affinity and node and not subdomain_errors(node):
+            checked = without_own_node(checked, node)
+        _validate_template_once(checked)
         return body
 
 
@@ -130,7 +134,7 @@ def _has_well_formed_metadata(pod: TrimmedPod) -> bool:
         and 0 <= (metadata.generation or 0) < 2**63
         and 0 <= (metadata.deletion_grace_period_seconds or 0) < 2**63
         and _is_canonical_time(metadata.creation_timestamp)
-        and _is_canonical_time(metadata.deletion_timestamp)
+        and (metadata.deletion_timestamp is None or _is_canonical_time(metadata.deletion_timestamp))
         and _is_canonical_time(pod.status.start_time)
     )
 

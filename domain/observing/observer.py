@@ -268,7 +268,8 @@ class Observer:
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
         body, digest = self._manifest_if_changed(seen.object, pod, previous)
         group = None if previous is None else previous.group
-        if body is not None or self._gangs.pod_names_missing_gang(pod, group):
+        is_alone = previous is None and self._gangs.is_bound_daemon_without_gang(pod)
+        if not is_alone and (body is not None or self._gangs.pod_names_missing_gang(pod, group)):
             group = yield from self._gangs.resolve_group_of_pod(pod, key)
         logged = () if previous is None else previous.verdicts
         if logged and node is not None:
@@ -279,14 +280,15 @@ class Observer:
         now = KnownObject(
             uid, digest, logged, group, node, pod.spec.priority or 0, phase, started, nominated, owner
         )
-        wait = self._waits.put_pod(key, pod, seen.object, at)
+        wait = None if is_alone else self._waits.put_pod(key, pod, seen.object, at)
         if wait is not None and previous is not None:  # before the manifest that removes its gates
             yield self._wait_changed_event(key, wait)
-        if now != previous:
+        if previous is None or now != previous:
             times = unlogged_pod_times(pod, seen.object, previous, has_conditions=seen.pod is None)
             yield from _pod_change_events(key, previous, now, body, wait, times)
             self._known[POD.name, key] = now
-        yield from self._gangs.put_pod(key, pod, group)
+        if not is_alone:
+            yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
             yield from self._log_new_verdicts(POD.name, key, verdicts, at)
         if previous is not None and node is None and nominated != previous.nominated:

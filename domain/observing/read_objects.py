@@ -73,7 +73,8 @@ class ReadObserver:
         """Yield the events that log or clear the status of a Pod that has trouble on its node."""
         status, metadata = extract_trouble_status(pod, source), pod.metadata
         if status is None:
-            yield from self.drop_pod_trouble_status(key)
+            if self._told.get((POD_STATUS.name, key)) is not None:
+                yield from self.drop_pod_trouble_status(key)
             return
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
         body = encode_within_size_limit({"metadata": named, "status": status})

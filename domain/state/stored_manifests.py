@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from sys import intern
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from ganger.domain.devices.resource_claims import generated_claim_names, parse_c
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.alpha_groups import alpha_version_of
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
+from ganger.domain.kube.node_selectors import Requirement, SelectorTerm
 from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, parse_pod_affinity_view
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -289,6 +290,12 @@ def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerRefer
         return ()  # releases have stored these without reading them
 
 
+@lru_cache(maxsize=1024)
+def is_of_daemon_set_alone(references: bytes) -> bool:
+    owners = _parse_owner_references(references, b'"DaemonSet"')
+    return [(each.api_version, each.kind) for each in owners] == [("apps/v1", "DaemonSet")]
+
+
 def owner_pod_uid(metadata: Metadata) -> str | None:
     for each in _parse_owner_references(bytes(metadata.owner_references), b'"Pod"'):
         if each.kind == "Pod" and each.api_version == "v1":
@@ -345,7 +352,7 @@ class SpecCache:
     def read(self, manifest: PodManifest) -> SchedulingSpec:
         """Return a Pod's parsed spec, cached regardless of its `nodeName` and `schedulingGroup`."""
         metadata, fields = manifest.metadata, manifest.spec.copy()
-        fields.pop("nodeName", None)
+        node = fields.pop("nodeName", None)
         fields.pop("schedulingGroup", None)
         if metadata.annotations is not None and MIRROR in metadata.annotations:
             fields.pop("restartPolicy", None)  # its kubelet makes it again, whatever that says
@@ -355,10 +362,25 @@ class SpecCache:
         if spec is None:
             if len(self._by_bytes) >= _REMEMBERED_SPECS:
                 self._clear_caches()
-            spec = self._by_bytes[key] = self._spec_with_labels(
-                template, metadata.namespace, read_labels(metadata)
-            )
+            spec = self._by_bytes[key] = self._spec_of_sibling(
+                template, node, metadata
+            ) or self._spec_with_labels(template, metadata.namespace, read_labels(metadata))
         return spec
+
+    def _spec_of_sibling(
+        self, template: bytes, node: msgspec.Raw | None, metadata: Metadata
+    ) -> SchedulingSpec | None:
+        """Derive the spec of a Pod that requires its own node from that of its DaemonSet; else None."""
+        name = None if node is None or _NODE_BY_NAME not in template else _decode_json(node)
+        if not isinstance(name, str) or (general := without_own_node(template, name)) == template:
+            return None
+        key = general, metadata.namespace, bytes(metadata.labels)
+        if (alike := self._by_bytes.get(key)) is None:
+            alike = self._spec_with_labels(general, metadata.namespace, read_labels(metadata))
+            self._by_bytes[key] = alike
+        if alike.shape.required != _terms_naming(_ANY_NODE):
+            return None
+        return self.intern_spec(replace(alike, shape=replace(alike.shape, required=_terms_naming(name))))
 
     def _spec_with_labels(self, template: bytes, namespace: str, labels: dict[str, str]) -> SchedulingSpec:
         """Return the spec of `template` for a Pod with this namespace and these labels.
@@ -397,6 +419,24 @@ class SpecCache:
             self._labels,
         ):
             known.clear()
+
+
+_NODE_BY_NAME: Final = (
+    b'"nodeSelectorTerms":[{"matchFields":[{"key":"metadata.name","operator":"In","values":["'
+)
+_ANY_NODE: Final = "a"
+
+
+def without_own_node(template: bytes, node: str) -> bytes:
+    """Replace the node that the affinity of a DaemonSet's Pod names, so that all its Pods are equal."""
+    if template.count(_NODE_BY_NAME) != 1:
+        return template
+    own, other = (b'%b%b"]}]}]' % (_NODE_BY_NAME, each.encode()) for each in (node, _ANY_NODE))
+    return template.replace(own, other)
+
+
+def _terms_naming(node: str) -> tuple[SelectorTerm]:
+    return (SelectorTerm(labels=(), fields=(Requirement("metadata.name", "In", (node,)),)),)
 
 
 def parse_pod_template_spec(template: bytes) -> SchedulingSpec:

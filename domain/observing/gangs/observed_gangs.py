@@ -100,6 +100,8 @@ class ObservedGangs:
         self._priorities = journal.open_dict("priorities", str, int)
         """The priority of each gang, by its key in the log. Without present Pods, it is the last one."""
         self._present = PresentPods(journal)
+        self._lone_daemon_labels: dict[str, dict[str, str] | None] = {}
+        """By the name of a DaemonSet: labels of its Pods that are known to name no gang."""
 
     def is_derived_group(self, kind: Kind, key: str) -> bool:
         """Return whether ganger derived this group from other objects, so the cluster does not list it."""
@@ -116,6 +118,20 @@ class ObservedGangs:
         return self._gangs[system, key].groups[0]
 
     # Pods and jobs
+
+    def is_bound_daemon_without_gang(self, pod: TrimmedPod) -> bool:
+        """Whether no gang can ever have this Pod. Most Pods of a large cluster are of DaemonSets."""
+        metadata, spec = pod.metadata, pod.spec
+        owners = metadata.owner_references or ()
+        if len(owners) != 1 or (owners[0].kind, owners[0].api_version) != ("DaemonSet", "apps/v1"):
+            return False
+        if metadata.annotations or spec.scheduling_group or not spec.node_name:
+            return False
+        if self._lone_daemon_labels.get(owners[0].name, {}) != metadata.labels:
+            if any(each.gang != owners[0].uid for each in gang_refs_of(pod)):
+                return False
+            self._lone_daemon_labels[owners[0].name] = metadata.labels
+        return True
 
     def put_pod(self, key: str, pod: TrimmedPod, group: str | None) -> Iterator[Payload]:
         if (default := self._members.default_group_of(key)) is not None:

@@ -114,7 +114,7 @@ def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
     """Return the controller among `owners`, else the first owner, as `Job/train`; None if empty."""
     if not owners:
         return None
-    owner = next((each for each in owners if each.controller), owners[0])
+    owner = owners[0] if len(owners) == 1 else next((one for one in owners if one.controller), owners[0])
     return intern(f"{owner.kind}/{owner.name}")
 
 
