@@ -34,7 +34,8 @@ class NodeTable:
 
     def __init__(self) -> None:
         self._facts: dict[str, NodeFacts] = {}
-        self._pods: dict[str, dict[PodShape, int]] = {}
+        self._pods: dict[str, Mapping[PodShape, int]] = {}
+        """The counts of a node are replaced, never changed, so that copies of the table can share them."""
         self._ports = HostPorts()
         self.pods_on_nodes = PodsOnNodes()
         self._columns = NodeColumns(())
@@ -92,10 +93,8 @@ class NodeTable:
 
         `peer` is the Pod as affinity and spread rules see it; None if no such rule can match it.
         """
-        pods = self._pods.get(node)
-        if pods is None:
-            pods = self._pods[node] = {}
-        pods[shape] = pods.get(shape, 0) + count
+        pods = self._pods.get(node, {})
+        self._pods[node] = {**pods, shape: pods.get(shape, 0) + count}
         self._stale.add(node)
         if shape.host_ports:
             self._ports.reserve(node, shape.host_ports, count)
@@ -104,16 +103,15 @@ class NodeTable:
 
     def remove_pod(self, node: str, shape: PodShape, peer: Peer | None = None) -> None:
         """Remove one Pod of this shape from the counts of `node`. Raises CorruptLog if there is none."""
-        pods = self._pods.get(node, {})
-        left = pods.get(shape, 0) - 1
-        if left > 0:
-            pods[shape] = left
-        elif left == 0:
-            del pods[shape]
-            if not pods:
-                del self._pods[node]
-        else:
+        pods = {**self._pods.get(node, {})}
+        if shape not in pods:
             raise CorruptLog(f"no Pod of this shape is on node {node!r}: {shape}")
+        pods[shape] -= 1
+        if not pods[shape]:
+            del pods[shape]
+        self._pods[node] = pods
+        if not pods:
+            del self._pods[node]
         self._stale.add(node)
         if shape.host_ports:
             self._ports.release(node, shape.host_ports)
@@ -184,7 +182,7 @@ class NodeTable:
     def copy(self) -> "NodeTable":
         copy = NodeTable()
         copy._facts = self._facts.copy()
-        copy._pods = {node: pods.copy() for node, pods in self._pods.items()}
+        copy._pods = self._pods.copy()
         copy._ports = self._ports.copy()
         copy.pods_on_nodes = self.pods_on_nodes.copy()
         copy._columns = self._columns

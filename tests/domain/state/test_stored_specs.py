@@ -28,7 +28,15 @@ def _specs(node: str) -> list[dict[str, Any]]:
         "labelSelector": {"matchLabels": {"nodeName": node}},
         "matchLabelKeys": ["index"],
     }
+    own = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}
+    zone = {"matchExpressions": [{"key": "zone", "operator": "Exists"}]}
+    of_daemons = (
+        {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}}
+        for required in ({"nodeSelectorTerms": terms} for terms in ([own], [own, zone], [own | zone]))
+    )
     return [
+        *of_daemons,
+        {"unknown": {"nodeSelectorTerms": [own]}},
         {},
         {"nodeSelector": {"nodeName": node}},
         {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}},
@@ -44,8 +52,8 @@ def test_spec_cache_returns_same_spec_as_uncached_read() -> None:
 
 def test_spec_built_from_cached_template_equals_direct_parse_of_pod() -> None:
     specs = SpecCache()
-    for spec, namespace, index in product(_specs("n1"), "ab", "01"):
-        found, labels = specs.read(_pod(spec, namespace, index, "n1")), {"index": index, "job": "j"}
+    for spec, namespace, index, node in product([*_specs("n1"), *_specs("n2")], "ab", "01", ("n1", "n2")):
+        found, labels = specs.read(_pod(spec, namespace, index, node)), {"index": index, "job": "j"}
         assert found.shape == shape_of(spec, namespace, labels)
         assert found.peer == parse_pod_affinity_view(spec, namespace, labels)
 

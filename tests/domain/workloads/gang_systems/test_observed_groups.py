@@ -373,3 +373,20 @@ def test_group_membership_does_not_depend_on_observation_order(path: Path) -> No
         gone: list[Change] = [{"type": "DELETED", "object": each["object"]} for each in objects]
         left = _folded([*objects, *choose.sample(gone, len(gone))])
         assert (left.pods, left.groups, left.queue.entities) == ({}, {}, {})
+
+
+@pytest.mark.parametrize("order", list(permutations(range(3))), ids=str)
+def test_pod_of_a_daemon_set_joins_the_gang_that_it_names_whatever_its_siblings_do(order, tmp_path) -> None:
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "u", "controller": True}
+    pods = [
+        pod("alone", labels={"app": "agent"}, ownerReferences=[owner]),
+        pod("labelled", **in_coscheduling("train"), ownerReferences=[owner]),
+        pod("annotated", **in_volcano("other"), labels={"app": "agent"}, ownerReferences=[owner]),
+    ]
+    for each in pods:
+        each["spec"]["nodeName"] = "n1"
+    gangs = node("n1", 8), coscheduling("train"), volcano("other")
+
+    state = _state(tmp_path, added(*gangs, *(pods[index] for index in order)))
+
+    assert groups_in(state) == {"train": ["labelled"], "other": ["annotated"]}
