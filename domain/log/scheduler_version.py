@@ -5,8 +5,8 @@ Two programs with the same rules decide the same, whatever their versions (decis
 
 import re
 
-VERSION = "0.3.0"
-RULES = 5
+VERSION = "0.4.0"
+RULES = 6
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -23,7 +23,8 @@ RULES = 5
    A resource is a GPU by the words in its name, and the partitions of AMD are GPUs.
 5: under the policy `gpu`, the declaration of its kind says whether a job will replace its Pods.
    A job that loses Pods keeps its room, its wait and the pause of its preemption.
-   On Kubernetes 1.38, preemption respects a PodDisruptionBudget with an empty selector.
+6: on Kubernetes 1.38, preemption respects a PodDisruptionBudget with an empty selector.
+   Under the policy `gpu`, the declaration of its kind says whether a job's Pods end.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"
