@@ -9,7 +9,12 @@ groups:
       # A job has a cause that waiting will not cure. Its page has the remedy.
       - alert: GangerJobStuck
         # The range bridges the moments in which a crashing container outlasts its last run, or its Pod is replaced.
-        expr: max by (cluster, namespace, code) (max_over_time(ganger_unstarted_jobs{outlook="stuck"}[2m]))
+        # Each new job lacks its Pods for a moment. The second part keeps the range from joining those moments too.
+        expr: |
+          max by (cluster, namespace, code) (
+            max_over_time(ganger_unstarted_jobs{outlook="stuck"}[2m])
+            unless max_over_time(ganger_unstarted_longest_wait_seconds{code="controller.podsNotMade"}[2m]) < 60
+          )
         for: 15m
         labels: {severity: warning}
         annotations:

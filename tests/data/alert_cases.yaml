@@ -29,6 +29,25 @@ tests:
             exp_annotations:
               summary: "1 job(s) in test cannot start, and waiting will not help: startup.crashed."
               page: https://ganger.example.com/clusters/test/ui/why?namespace=#startup.crashed
+  - name: a stream of new jobs that lack their Pods for a moment is no alert, but a job that never gets them is
+    interval: 1m
+    input_series:
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="busy", code="controller.podsNotMade", outlook="stuck"}
+        values: 1x20
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="busy", code="controller.podsNotMade", outlook="stuck"}
+        values: 1x20
+      - series: ganger_unstarted_jobs{cluster="prod", namespace="ml", code="controller.podsNotMade", outlook="stuck"}
+        values: 1x20
+      - series: ganger_unstarted_longest_wait_seconds{cluster="prod", namespace="ml", code="controller.podsNotMade", outlook="stuck"}
+        values: 0+60x20
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: GangerJobStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod, namespace: ml, code: controller.podsNotMade}
+            exp_annotations:
+              summary: "1 job(s) in prod, namespace ml, cannot start, and waiting will not help: controller.podsNotMade."
+              page: https://ganger.example.com/clusters/prod/ui/why?namespace=ml#controller.podsNotMade
   - name: any other wait alerts after six hours, except that for the schedule of a CronJob
     interval: 1m
     input_series:
