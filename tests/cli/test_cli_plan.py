@@ -3,7 +3,6 @@
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 from contextlib import ExitStack, closing
@@ -14,7 +13,7 @@ import pytest
 from ganger.plan import plan as planning
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
-from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_programs, wait_until
+from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, free_port, has_programs, wait_until
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
@@ -137,11 +136,6 @@ def test_ctrl_c_prints_the_runs_that_have_ended(ganger, trace, monkeypatch):
     assert result.code == 130
     assert [line.split()[1] for line in result.out.splitlines()[1:2]] == ["5"]
     assert "The plan was interrupted" in result.out
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        return taken.getsockname()[1]
 
 
 @pytest.mark.slow

@@ -62,7 +62,7 @@ def has_programs() -> bool:
     return bool(ASSETS) and all(Path(ASSETS or "", each).is_file() for each in programs)
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port: int = taken.getsockname()[1]
         return port
@@ -111,8 +111,8 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
     authority.cert_pem.write_to_path(folder / "ca.crt")
     certificate.private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
     (folder / "tokens.csv").write_text('admin,admin,1,"system:masters"\nreader,reader,2\n')
-    etcd, port = f"http://127.0.0.1:{_free_port()}", _free_port()
-    peers = f"http://127.0.0.1:{_free_port()}"
+    etcd, port = f"http://127.0.0.1:{free_port()}", free_port()
+    peers = f"http://127.0.0.1:{free_port()}"
     with ExitStack() as stack:
         stack.enter_context(
             run_program(

@@ -1,5 +1,5 @@
 """What every run of the tests has: Hypothesis profiles, a time limit, the mark `slow`, and no test of
-PostgreSQL, in a browser, of a real kube-apiserver or with helm skipped unseen in CI.
+PostgreSQL, in a browser, of a real kube-apiserver, or with helm or Prometheus skipped unseen in CI.
 
 Loaded by `-p support.suite.plugins` (pyproject.toml). Only HYPOTHESIS_PROFILE=soak draws fresh examples.
 """
@@ -39,7 +39,7 @@ os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, full=1800)))  # seconds 
 
 MEMORY = "/dev/shm"
 
-NEEDED = ("postgres", "browser", "kube-apiserver", "helm")
+NEEDED = ("postgres", "browser", "kube-apiserver", "helm", "prometheus", "promtool")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
 
 
