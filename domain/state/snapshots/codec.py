@@ -177,7 +177,10 @@ def _decode_and_rebuild(
     except (msgspec.DecodeError, ValueError) as error:
         raise CorruptLog(f"not a state: {error}") from error
     if image.format not in READABLE_FORMATS:
-        raise CorruptLog(f"a state of format {image.format}, not {FORMAT}")
+        raise CorruptLog(
+            f"a state of format {image.format}, not {FORMAT}: if a later release has pruned or exported "
+            "this log, upgrade ganger"
+        )
     state = State()
     state.position, state.at = image.position, image.at
     state.configure(image.config)
