@@ -371,7 +371,7 @@ class SpecCache:
         self, template: bytes, node: msgspec.Raw | None, metadata: Metadata
     ) -> SchedulingSpec | None:
         """Derive the spec of a Pod that requires its own node from that of its DaemonSet; else None."""
-        name = None if node is None or _NODE_BY_NAME not in template else _decode_json(node)
+        name = None if node is None or _NODE_BY_NAME not in template else msgspec.json.decode(node)
         if not isinstance(name, str) or (general := without_own_node(template, name)) == template:
             return None
         key = general, metadata.namespace, bytes(metadata.labels)
