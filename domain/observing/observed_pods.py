@@ -31,6 +31,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     decode_without_nulls,
 )
 
+_POD_JSON: Final = b'{"apiVersion":%b,"kind":%b,"metadata":%b,"spec":{%b},"status":%b}'
 _DUMMY_POD_JSON: Final = (
     b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","namespace":"a","uid":"a"},"spec":%b}'
 )
@@ -41,10 +42,11 @@ class _WithSpec(msgspec.Struct, gc=False):
 
 
 class _Template(NamedTuple):
-    """A Pod spec without node and group, as JSON: whole, by field, and without images."""
+    """A Pod spec without node and group, as JSON: whole, in parts, and without images."""
 
     body: bytes
-    fields: dict[str, msgspec.Raw]
+    parts: tuple[bytes, bytes, bytes]
+    """The fields before `nodeName`, before `schedulingGroup`, and after it. Each field ends with a comma."""
     without_images: bytes
     """Many templates differ only in their images, which need no check."""
 
@@ -76,23 +78,21 @@ class EncodedPod:
     def checked_manifest(self) -> msgspec.Raw:
         """Return the Pod's JSON manifest for the log. Raises if it could not be read back from there."""
         pod, template = self._pod, self._template
-        spec: dict[str, object] = {**template.fields}
-        if pod.spec.node_name is not None:
-            spec["nodeName"] = pod.spec.node_name
-        if pod.spec.scheduling_group is not None:
-            spec["schedulingGroup"] = pod.spec.scheduling_group
-        manifest = {
-            "apiVersion": pod.api_version,
-            "kind": pod.kind,
-            "metadata": msgspec.Raw(self._metadata),
-            "spec": spec,
-            "status": msgspec.structs.replace(pod.status, conditions=None),
-        }
-        body = msgspec.Raw(canonical_json(manifest))
+        node, group, status = pod.spec.node_name, pod.spec.scheduling_group, pod.status
+        first, middle, last = template.parts
+        if node is not None:
+            first += b'"nodeName":%b,' % _encode(node)
+        if group is not None:
+            middle += b'"schedulingGroup":%b,' % canonical_json(group)
+        if status.conditions is not None:
+            status = msgspec.structs.replace(status, conditions=None)
+        kind = _encode(pod.api_version), _encode(pod.kind)
+        spec = (first + middle + last)[:-1]
+        body = msgspec.Raw(_POD_JSON % (*kind, self._metadata, spec, canonical_json(status)))
         if not _has_well_formed_metadata(pod):
             StoredManifestChecker().check(POD.name, pod.metadata.key, body)
-        checked, node = template.without_images, pod.spec.node_name
-        if pod.spec.affinity and node and not subdomain_errors(node):
+        checked = template.without_images
+        if node and b"matchFields" in checked and not subdomain_errors(node):
             checked = without_own_node(checked, node)
         _validate_template_once(checked)
         return body
@@ -102,10 +102,18 @@ class EncodedPod:
 def _parse_template(sent: bytes) -> _Template:
     """Parse a Pod spec from JSON, and trim it to the fields that ganger reads."""
     spec = _decode_spec(b'{"spec":%b}' % sent).spec  # so that an error has the whole path
+    containers = (*(spec.containers or ()), *(spec.init_containers or ()))
+    for container in containers:  # a Pod from a file can lack the requests that an API server defaults
+        if (stated := container.resources) is not None and stated.limits:
+            stated.requests = stated.limits | (stated.requests or {})
     body = canonical_json(spec)
-    for container in (*(spec.containers or ()), *(spec.init_containers or ())):
+    for container in containers:
         container.image = None
-    return _Template(body, _decode_fields(body), canonical_json(spec))
+    parts = [b"", b"", b""]
+    for name, value in _decode_fields(body).items():
+        if name != "schedulingGroup":  # a `workloadRef` implies one, which the Pod has, too
+            parts[(name > "nodeName") + (name > "schedulingGroup")] += b'"%b":%b,' % (name.encode(), value)
+    return _Template(body, (parts[0], parts[1], parts[2]), canonical_json(spec))
 
 
 @lru_cache(maxsize=4096)

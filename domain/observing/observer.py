@@ -81,6 +81,7 @@ from ganger.domain.workloads.trimming.observed_manifests import (
 )
 from ganger.domain.workloads.trimming.trimmed_objects import (
     EventObjectRef,
+    LazyPod,
     Source,
     TrimmedCondition,
     TrimmedEvent,
@@ -257,7 +258,8 @@ class Observer:
     # Pods
 
     def _observe_pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
-        pod: TrimmedPod = seen.pod or decode_as(seen.object, TrimmedPod)
+        form = TrimmedPod if isinstance(seen.object, dict) else LazyPod
+        pod: TrimmedPod = seen.pod or decode_as(seen.object, form)
         key, uid = validate_indexable_name(pod.metadata.key), pod.metadata.uid
         node = intern(validate_indexable_name(pod.spec.node_name)) if pod.spec.node_name else None
         nominated = None if node else validate_indexable_name(pod.status.nominated_node_name or "") or None

@@ -18,10 +18,8 @@ from ganger.domain.workloads.undeclared_kinds import is_secret_or_config_map
 
 
 def is_job_kind_manifest(manifest: Mapping[str, Any]) -> bool:
-    return (manifest.get("apiVersion"), manifest.get("kind")) == (
-        JOB_KIND.kind.api_version,
-        JOB_KIND.kind.name,
-    )
+    kind = JOB_KIND.kind
+    return manifest.get("kind") == kind.name and manifest.get("apiVersion") == kind.api_version
 
 
 def parse_job_kinds(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple[JobKind, ...]:

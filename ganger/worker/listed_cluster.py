@@ -11,7 +11,7 @@ from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
 from ganger.domain.log.envelope import OBSERVER, encode_line
-from ganger.domain.log.events import Event, Payload, subjects_of_event
+from ganger.domain.log.events import Event, Payload, PodAdded, subjects_of_event
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
@@ -36,8 +36,7 @@ class UnwrittenLog(EventLog):
         self._opened = opened
         self._store: Store | None = None
         self.events: list[Event] = []
-        self._about: dict[str, list[int]] = {}
-        self._indexed = 0
+        self._indexes: dict[bool, tuple[int, dict[str, list[int]]]] = {}
         self._init_stream_state(stream)
 
     @property
@@ -92,7 +91,7 @@ class UnwrittenLog(EventLog):
     def search_object_keys(
         self, kind: str, part: str, *, page: int, newest_first: bool = False
     ) -> Iterator[str]:
-        named = (subject.partition("/") for subject in self._positions_by_subject() if part in subject)
+        named = (subject.partition("/") for subject in self._positions_by_subject(kind) if part in subject)
         keys = [key for of, _, key in named if of == kind and part in key]
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
@@ -100,18 +99,22 @@ class UnwrittenLog(EventLog):
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         if "subject" in what:
-            found = self._positions_by_subject().get(what["subject"], [])
+            found = self._positions_by_subject(what["subject"].partition("/")[0]).get(what["subject"], [])
         else:
             found = [each.position for each in self.events if type(each.payload).__name__ == what.get("type")]
         found = [each for each in found if after < each <= (MAX_POSITION if until is None else until)]
         return map(self._encode_event_at, (found[::-1] if newest_first else found)[:limit])
 
-    def _positions_by_subject(self) -> dict[str, list[int]]:
-        for event in self.events[self._indexed :]:
-            for subject in subjects_of_event(event.payload):
-                self._about.setdefault(subject, []).append(event.position)
-        self._indexed = len(self.events)
-        return self._about
+    def _positions_by_subject(self, kind: str) -> dict[str, list[int]]:
+        """Return an index with all subjects of `kind`. Only Pods and Nodes need the Pods without a group."""
+        is_whole = kind in ("Pod", "Node") or True in self._indexes
+        count, index = self._indexes.get(is_whole, (0, {}))
+        for event in self.events[count:]:
+            if is_whole or not isinstance(event.payload, PodAdded) or event.payload.group is not None:
+                for subject in subjects_of_event(event.payload):
+                    index.setdefault(subject, []).append(event.position)
+        self._indexes[is_whole] = len(self.events), index
+        return index
 
     def _encode_event_at(self, position: int) -> StoredEvent:
         event = self.events[position - 1]

@@ -269,11 +269,26 @@ class TrimmedPod(Trimmed, kw_only=True):
     spec: TrimmedPodSpec = msgspec.field(default_factory=TrimmedPodSpec)
     status: TrimmedPodStatus = msgspec.field(default_factory=TrimmedPodStatus)
 
-    def __post_init__(self) -> None:
-        """Default each missing request to its limit, as an API server would for a Pod from a file."""
-        for container in (*(self.spec.containers or ()), *(self.spec.init_containers or ())):
-            if (stated := container.resources) is not None and stated.limits:
-                stated.requests = stated.limits | (stated.requests or {})
+
+NULL: Final = msgspec.Raw(b"null")
+
+
+class _LazyContainer(TrimmedContainer):
+    ports: msgspec.Raw = NULL  # type: ignore[assignment]
+    resources: msgspec.Raw = NULL  # type: ignore[assignment]
+
+
+class _LazySpec(TrimmedPodSpec):
+    affinity: msgspec.Raw = NULL  # type: ignore[assignment]
+    containers: list[_LazyContainer] | None = None  # type: ignore[assignment]
+    init_containers: list[_LazyContainer] | None = None  # type: ignore[assignment]
+    tolerations: msgspec.Raw = NULL  # type: ignore[assignment]
+
+
+class LazyPod(TrimmedPod, kw_only=True):
+    """A Pod from JSON. The parts that are parsed only once for all Pods of a template stay undecoded."""
+
+    spec: _LazySpec = msgspec.field(default_factory=_LazySpec)
 
 
 class TrimmedImage(Trimmed):

@@ -14,11 +14,10 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.observing.observer import PARSE_ERRORS, Change, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.workloads.trimming.trimmed_objects import (
+    NULL,
+    LazyPod,
     TrimmedCondition,
-    TrimmedContainer,
     TrimmedMetadata,
-    TrimmedPod,
-    TrimmedPodSpec,
     TrimmedPodStatus,
 )
 from ganger.sources.api_server.client import ApiClient
@@ -140,36 +139,19 @@ _CHANGES: Final[dict[bytes, Change]] = {
     b'{"type":"MODIFIED"': "MODIFIED",
     b'{"type":"DELETED"': "DELETED",
 }
-_NULL: Final = Raw(b"null")
 
 
 class _WatchedMetadata(TrimmedMetadata, kw_only=True):
     resource_version: str | None = None
 
 
-class _WatchedContainer(TrimmedContainer):
-    ports: Raw = _NULL
-    resources: Raw = _NULL
-
-
-class _WatchedSpec(TrimmedPodSpec):
-    affinity: Raw = _NULL
-    containers: list[_WatchedContainer] | None = None
-    init_containers: list[_WatchedContainer] | None = None
-    tolerations: Raw = _NULL
-
-
 class _WatchedStatus(TrimmedPodStatus):
-    conditions: Raw = None  # not _NULL: a manifest leaves out only the default
+    conditions: Raw = None  # not NULL: a manifest leaves out only the default
 
 
-class _WatchedPod(TrimmedPod, kw_only=True):
+class _WatchedPod(LazyPod, kw_only=True):
     metadata: _WatchedMetadata
-    spec: _WatchedSpec = msgspec.field(default_factory=_WatchedSpec)
     status: _WatchedStatus = msgspec.field(default_factory=_WatchedStatus)
-
-    def __post_init__(self) -> None:
-        """Skip the defaulting of resource requests: the API server has already done it."""
 
 
 _decode: Final = msgspec.json.Decoder(_WatchedPod).decode
@@ -185,7 +167,7 @@ def parse_pod_watch_line(line: bytes) -> tuple[str, Observation] | None:
     body = Raw(memoryview(line)[split + len(_OBJECT) : -len(_END)])
     try:
         pod = _decode(body)
-        conditions = str(pod.status.conditions or _NULL, "utf-8")
+        conditions = str(pod.status.conditions or NULL, "utf-8")
         has_verdicts = not pod.spec.node_name or DISRUPTION_TARGET in conditions
         pod.status.conditions = _decode_conditions(conditions) if has_verdicts else None
     except PARSE_ERRORS:

@@ -11,6 +11,10 @@ from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import WINDOW, release_mapped_pages
 
 _skip: Final = msgspec.json.Decoder(msgspec.Raw).decode
+_items: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
+_BATCH_BYTES: Final = 1 << 17
+_BEGINNING_BYTES: Final = 24
+_BLANKS: Final = re.compile(rb"[ \t\r\n]*")
 _TRAILING: Final = "JSON is malformed: trailing characters (byte "
 _BYTE: Final = re.compile(r" \(byte (\d+)\)$")
 _EMPTY: Final = re.compile(rb"\s*\[\s*\]")
@@ -103,8 +107,11 @@ def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "arr
     """Return the offsets of a JSON array's brackets and commas; None if empty or an item is too large."""
     if _EMPTY.match(text, at, at + _MAX_FRAME_BYTES):
         return None
-    ends, released = array("q", [at]), at
+    ends, released, guess_from = array("q", [at]), at, at
     while len(ends) == 1 or text[at] == ord(","):
+        if len(ends) > 1 and at >= guess_from:
+            ends.extend(_ends_of_next_items(text, at))
+            guess_from, at = at + _BATCH_BYTES // 2, ends[-1]
         end = _value_end_if_within_size_limit(text, at + 1)
         if end is None:
             return None
@@ -118,6 +125,24 @@ def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "arr
     if text[at] != ord("]"):
         raise NotJson("JSON is malformed: expected ',' or ']'", at)
     return ends
+
+
+def _ends_of_next_items(text: memoryview, comma: int) -> Iterator[int]:
+    """Yield the offsets of the commas after many items that follow `comma`, at a third of the usual cost.
+
+    The items of a dump begin alike, so the last such beginning nearby probably is that of an item. If it is
+    not, the text up to there is no JSON, and nothing is yielded.
+    """
+    batch = bytes(text[comma : comma + _BATCH_BYTES])
+    try:
+        items = _items(b"[%b]" % batch[1 : max(batch.rfind(batch[:_BEGINNING_BYTES]), 0)])
+    except (msgspec.DecodeError, RecursionError):
+        return
+    at = 0
+    for item in items:
+        blanks = _BLANKS.match(batch, at + 1)
+        assert blanks is not None
+        yield comma + (at := batch.index(b",", blanks.end() + len(item)))
 
 
 def _value_end_if_within_size_limit(text: memoryview, start: int) -> int | None:
