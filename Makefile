@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help demo demo-cluster test pytest test-all test-nodes lint format bench soak docs pictures lock clean force
+.PHONY: help demo demo-cluster test pytest test-all test-nodes image lint format bench soak docs pictures lock clean force
 
 # No setting of one's own shell or pip sends packages, or Python's eyes, elsewhere than to .venv.
 unexport PYTHONHOME PYTHONPATH PYTHONSAFEPATH PIP_CONSTRAINT PIP_PREFIX PIP_ROOT PIP_TARGET
@@ -46,7 +46,24 @@ test-all: ## run .ci/run with all rounds, seeds and recordings, as before a rele
 # $(origin): only the command line can name a cluster, never a variable that the shell happens to have.
 given = $(if $(findstring command line,$(origin $1)),$2='$($1)')
 test-nodes: .venv/dev ## test with a real kubelet in QEMU; CONTEXT=kind-kind uses that cluster; ONLY=gang
-	@PYTHONPATH=tests $(VENV_PYTHON) -m support.real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image)
+	@PYTHONPATH=tests $(VENV_PYTHON) -m support.real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image) $(call given,BASE,--base)
+
+# BUILDER=docker chooses the program. ARCHIVE=FILE also saves the image, as `docker save` does.
+BUILDER := buildah podman docker
+TAG := ganger:$(shell sed -n 's/^version = "\(.*\)"/\1/p' pyproject.toml)
+ARCHIVE :=
+image: ## build the container image with buildah, podman or docker; TAG=ganger:test BASE=python:3.12-slim
+	@for builder in $(BUILDER) ''; do \
+	  test -n "$$builder" || { \
+	    echo 'make image needs one of "$(BUILDER)": each is missing, or its command "info" fails.' >&2; exit 1; }; \
+	  "$$builder" info >/dev/null 2>&1 && break; \
+	done; \
+	set -ex; \
+	"$$builder" build --file deploy/Containerfile --tag '$(TAG)' $(call given,BASE,--build-arg=BASE) .; \
+	$(if $(ARCHIVE),case "$$builder" in \
+	  (*buildah) "$$builder" push '$(TAG)' 'docker-archive:$(ARCHIVE):$(TAG)';; \
+	  (*) "$$builder" save --output '$(ARCHIVE)' '$(TAG)';; \
+	esac)
 
 lint: .venv/dev ## check style, types and imports
 	$(VENV_PYTHON) -m ruff check .
