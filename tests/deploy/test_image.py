@@ -1,4 +1,4 @@
-"""The commands of the Containerfile and of the containers, run in a folder. No image is built.
+"""The commands of the Containerfile and the containers, run in a folder. `make test-nodes` runs the image.
 
 So that no network is needed, the new environment sees our packages. pip then finds the lock satisfied.
 """
@@ -12,6 +12,7 @@ import sys
 import sysconfig
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
@@ -72,6 +73,13 @@ def image(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     subprocess.run(["chmod", "-R", "a-w", root], check=True)
     yield root
     subprocess.run(["chmod", "-R", "u+w", root], check=True)
+
+
+@pytest.mark.slow
+def test_bytecode_stays_valid_when_the_builder_changes_the_times_of_files(image: Path) -> None:
+    sources = list(image.glob("**/site-packages/**/*.py"))
+    flags = {Path(cache_from_source(str(source))).read_bytes()[4] for source in sources}
+    assert flags == {1}, "each module needs bytecode with an unchecked hash (PEP 552)"
 
 
 def _command(container: Any, volumes: Path) -> list[str]:
