@@ -139,6 +139,8 @@ def _job_explanation_response(
     """
     _validate_level(level)
     cluster, (position, now) = served.cluster, at or (None, None)
+    if position is None:
+        cluster.refresh()  # a recorder in another process may have logged the job since the last request
     state = cluster.state if position is None else cluster.state_at(position)
     job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
     if not isinstance(job, Ref):

@@ -49,3 +49,17 @@ def test_every_route_reflects_events_appended_by_another_process(
         if first.text != api.client.get(url).text:
             behind.append(url)
     assert behind == []
+
+
+@pytest.mark.parametrize("route", [f"{GANGER_V1}/%s/why", f"{GANGER_V1}/%s/history", "/ui/%s"])
+def test_first_request_finds_a_job_that_another_process_has_just_recorded(
+    api: Api, sqlite_store: Store, route: str
+) -> None:
+    recorder, member = Advising(sqlite_store, node("n")), pod("late-0", cpu="100")
+    api.served.cluster.refresh()
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "late", "uid": "late", "controller": True}
+    member["metadata"]["ownerReferences"] = [owner]
+    recorder.see(refused(member))
+    reply = api.client.get(route % "namespaces/default/jobs/late")
+    assert reply.status_code == 200, reply.text
+    assert "late-0" in reply.text
