@@ -23,6 +23,8 @@ import trustme
 
 ASSETS = os.environ.get("KUBEBUILDER_ASSETS")
 TIMEOUT_S = 120
+SERVICE_ADDRESS = "10.0.0.1"
+"""The address of the Service `kubernetes`, at which Pods look for the API server."""
 POD_GROUPS_SINCE = 37
 """The minor version of Kubernetes which first has PodGroups in v1beta1."""
 
@@ -107,7 +109,7 @@ def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServ
     """etcd and kube-apiserver alone."""
     gates = _feature_gates()
     authority = trustme.CA()
-    certificate = authority.issue_cert("127.0.0.1")
+    certificate = authority.issue_cert("127.0.0.1", SERVICE_ADDRESS)
     authority.cert_pem.write_to_path(folder / "ca.crt")
     certificate.private_key_and_cert_chain_pem.write_to_path(folder / "server.pem")
     (folder / "tokens.csv").write_text('admin,admin,1,"system:masters"\nreader,reader,2\n')
@@ -175,9 +177,10 @@ def run_components(
     }
     with ExitStack() as stack:
         if controllers:
-            fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
+            own = {"kube_api_qps": 1000, "kube_api_burst": 1000}
+            own |= {"root_ca_file": server.cluster["certificate-authority"]}  # for the Pods
             stack.enter_context(
-                run_program(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
+                run_program(folder, "kube-controller-manager", controllers=controllers, **own, **common)
             )
         if scheduler:
             stack.enter_context(run_program(folder, "kube-scheduler", **common))

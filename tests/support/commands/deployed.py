@@ -59,6 +59,7 @@ def mount_certificate(root: Path) -> ssl.SSLContext:
     folder.mkdir(parents=True)
     certificate.cert_chain_pems[0].write_to_path(folder / "tls.crt")
     certificate.private_key_pem.write_to_path(folder / "tls.key")
+    authority.cert_pem.write_to_path(folder / "ca.crt")
     authority.configure_trust(context)
     return context
 

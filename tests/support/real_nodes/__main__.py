@@ -10,10 +10,11 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack
+from itertools import chain
 from pathlib import Path
 
 from support.api_servers.real_api_server import ASSETS, has_programs, real_api_server
-from support.real_nodes import guest
+from support.real_nodes import chart, guest
 from support.real_nodes.cluster import temporary_namespace
 from support.real_nodes.playing import SITUATIONS, STEP_TIMEOUT_S, needs_guest, play_all
 
@@ -24,9 +25,11 @@ def main() -> int:
     parser.add_argument("only", nargs="*", help="parts of the names of the situations")
     parser.add_argument("--context", help="use this cluster instead of a guest")
     parser.add_argument("--image", default=guest.IMAGE, help="with --context: an image of BusyBox")
+    parser.add_argument("--base", help="the base of ganger's image, as for `make image`")
     options = parser.parse_args()
-    named = [name for name in SITUATIONS if any(part in name for part in options.only or [""])]
-    names = [name for name in named if not (options.context and needs_guest(SITUATIONS[name]))]
+    named = [name for name in (*SITUATIONS, chart.NAME) if any(part in name for part in options.only or [""])]
+    anywhere = [name for name, steps in SITUATIONS.items() if not needs_guest(steps)]
+    names = [name for name in named if name in anywhere or not options.context]
     kubectl = shutil.which("kubectl", path=ASSETS) or shutil.which("kubectl")
     if not names:
         return _cannot_run(f"no situation that can run here has {' or '.join(options.only)} in its name")
@@ -36,26 +39,32 @@ def main() -> int:
         return _cannot_run("kubectl is missing: it is neither in KUBEBUILDER_ASSETS nor in PATH")
     if not options.context and (lacking := guest.missing_prerequisite()):
         return _cannot_run(lacking)
+    if chart.NAME in names and (lacking := chart.missing_prerequisite()):
+        return _cannot_run(lacking)
     for each in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(each, signal.default_int_handler)
     began, failed, folder = time.monotonic(), 0, Path(tempfile.mkdtemp(prefix="ganger-nodes-"))
     with ExitStack() as stack:
         flags, shell, image = ("--context", options.context), None, options.image
+        setup = stack.enter_context(chart.prepared(folder, options.base)) if chart.NAME in names else None
         if not options.context:
             server = stack.enter_context(real_api_server(folder, controllers="*", scheduler=True))
-            shell = stack.enter_context(guest.guest(folder, server.client.base_url.port))
+            shell = stack.enter_context(
+                guest.guest(folder, server.client.base_url.port, setup and setup.devices)
+            )
             flags, image = (
                 ("--kubeconfig", str(folder / "admin.kubeconfig"), "--context", "real"),
                 guest.IMAGE,
             )
         cluster = stack.enter_context(temporary_namespace(kubectl, flags, folder, shell))
         print(f"Namespace {cluster.name}; logs and answers are in {folder}", flush=True)
-        end = time.monotonic() + (STEP_TIMEOUT_S if shell else 0)
+        end = time.monotonic() + (chart.START_TIMEOUT_S if setup else STEP_TIMEOUT_S if shell else 0)
         while not (node := cluster.usable_node()):
             if time.monotonic() > end:
                 return _cannot_run("no node is ready and without taints")
             time.sleep(2)
-        for name, fault in play_all(cluster, node, image, names):
+        results = play_all(cluster, node, image, [name for name in names if name in SITUATIONS])
+        for name, fault in chain(results, chart.play(cluster, node, setup) if setup else ()):
             failed += bool(fault)
             print(f"FAILED {name}: {fault}" if fault else f"passed {name}", flush=True)
     minutes, skipped = (time.monotonic() - began) / 60, len(named) - len(names)

@@ -1,4 +1,4 @@
-"""A node in QEMU, built from packages of Debian 12. Its network reaches nothing but one port on loopback.
+"""A node in QEMU, built from packages of Debian 12. It reaches only the API server and a database.
 
 A kubelet changes cgroups, mounts and sysctls, so it never runs on the machine itself.
 """
@@ -17,10 +17,12 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
-from support.api_servers.real_api_server import ASSETS
+from support.api_servers.real_api_server import ASSETS, SERVICE_ADDRESS
 
 IMAGE = "busybox:1.35"
+DATABASE = "10.0.2.100:5432"
 
 _QEMU = "qemu-system-x86_64"
 _KUBELET = Path(ASSETS or "", "kubelet")
@@ -41,6 +43,17 @@ highres=off psi=0 audit=0 randomize_kstack_offset=off nowatchdog lsm=capability"
 """Most of these make an emulated guest faster."""
 
 
+class ChartDevices(NamedTuple):
+    """What the guest gets for the Helm chart."""
+
+    image_archive: Path
+    """It is the second disk, from which the guest imports the image."""
+    database_socket: Path
+    """The Pods reach it at DATABASE."""
+    server_port: int
+    """This port on loopback leads to the Pod whose address is in the guest's /run/server."""
+
+
 def missing_prerequisite() -> str | None:
     """Return what this machine lacks to run the guest; None if it lacks nothing."""
     if not shutil.which(_QEMU):
@@ -54,19 +67,24 @@ def missing_prerequisite() -> str | None:
 
 
 @contextmanager
-def guest(folder: Path, port: int) -> Iterator[Callable[[str], object]]:
+def guest(folder: Path, port: int, chart: ChartDevices | None) -> Iterator[Callable[[str], object]]:
     """Boot a node of the API server at `port`. Yields what sends a command to its shell."""
     built = _guest_folder()
     relay = f"{shlex.quote(str(built / 'busybox'))} nc 127.0.0.1 {port}"
+    network = f"user,id=n,net=10.0.0.0/8,restrict=on,ipv6=off,guestfwd=tcp:{SERVICE_ADDRESS}:443-cmd:{relay}"
+    disks = ["-drive", "file=root.img,format=raw,if=virtio,snapshot=on"]
+    if chart:
+        network += f",guestfwd=tcp:{DATABASE}-cmd:socat - UNIX-CONNECT:{chart.database_socket}"
+        network += f",hostfwd=tcp:127.0.0.1:{chart.server_port}-10.0.2.15:8470"
+        disks += ["-drive", f"file={chart.image_archive},format=raw,if=virtio,readonly=on"]
     # Where the processor cannot virtualize, /dev/kvm may still open, and the guest then never boots.
     kvm = "-accel kvm" if re.search(r"\b(vmx|svm)\b", Path("/proc/cpuinfo").read_text()) else ""
     command = [
         *shlex.split(f"{_QEMU} {kvm} -accel tcg,tb-size=512 -smp 1 -m 3072 -nodefaults -no-reboot"),
         *shlex.split("-cpu qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt -display none -serial stdio"),
         *("-kernel", "vmlinuz", "-initrd", "initrd", "-append", _BOOT),
-        *("-drive", "file=root.img,format=raw,if=virtio,snapshot=on"),
-        *("-netdev", f"user,id=n,restrict=on,ipv6=off,guestfwd=tcp:10.0.2.100:6443-cmd:{relay}"),
-        *("-device", "virtio-net-pci,netdev=n,romfile="),
+        *disks,
+        *("-netdev", network, "-device", "virtio-net-pci,netdev=n,romfile="),
     ]
     with (
         (folder / "guest.log").open("wb") as log,

@@ -18,7 +18,9 @@ echo '127.0.0.1 localhost' >/etc/hosts
 touch /etc/resolv.conf /etc/os-release
 ip link set lo up
 ip link set eth0 up
-ip addr add 10.0.2.15/24 dev eth0
+ip addr add 10.0.2.15/8 dev eth0
+# The Pods are in QEMU's network too, so they reach its forwarded ports without NAT.
+echo 1 >/proc/sys/net/ipv4/conf/eth0/proxy_arp
 
 cat >/etc/containerd/config.toml <<END
 version = 2
@@ -32,10 +34,10 @@ version = 2
 END
 tee /etc/cni/saved >/etc/cni/net.d/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods",
- "plugins": [{"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"}}]}
+ "plugins": [{"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.244.0.0/24", "routes": [{"dst": "10.0.0.0/8"}]}}]}
 END
 cat >/etc/kubeconfig <<END
-clusters: [{name: host, cluster: {server: "https://10.0.2.100:6443", insecure-skip-tls-verify: true}}]
+clusters: [{name: host, cluster: {server: "https://10.0.0.1", insecure-skip-tls-verify: true}}]
 users: [{name: host, user: {token: admin}}]
 contexts: [{name: host, context: {cluster: host, user: host}}]
 current-context: host
@@ -62,10 +64,13 @@ echo '/:user:password' >/etc/private.conf
 httpd -p 127.0.0.1:5000 -h /empty
 httpd -p 127.0.0.1:5001 -h /empty -c /etc/private.conf
 nc -ll -p 5002 -e sleep 3600 &
+# In place of `kubectl port-forward` to the chart's server.
+nc -ll -p 8470 -e sh -c 'exec nc "$(cat /run/server)" 8470' &
 
 containerd --log-level warn &
 until [ -S /run/containerd/containerd.sock ]; do sleep 1; done
 ctr -n k8s.io images import /images.tar
+[ -b /dev/vdb ] && ctr -n k8s.io images import /dev/vdb
 kubelet --config /etc/kubelet.yaml --kubeconfig /etc/kubeconfig --node-ip 10.0.2.15 \
   --housekeeping-interval 60s >/var/log/kubelet.log 2>&1 &
 export KUBELET=$!

@@ -33,16 +33,20 @@ def needs_guest(steps: list[Step]) -> bool:
     return any("guest" in step or "node" in step for step in steps)
 
 
-def play_all(cluster: Cluster, node: Manifest, image: str, names: list[str]) -> Iterator[tuple[str, str]]:
-    """Yields each name when it is over, and what was wrong, if anything."""
+def placeholders(cluster: Cluster, node: Manifest, image: str) -> dict[str, str]:
+    """Return the values of the `$NAME`s in situations."""
     room = node["status"]["allocatable"]["ephemeral-storage"]
-    values = {
+    return {
         "IMAGE": image,
         "LOW": cluster.name,
         "NODE": node["metadata"]["name"],
         "SHARE": re.sub(r"\d+", lambda number: str(int(number[0]) * 2 // 5), room),
     }
-    waiting, playing = list(names), {}
+
+
+def play_all(cluster: Cluster, node: Manifest, image: str, names: list[str]) -> Iterator[tuple[str, str]]:
+    """Yields each name when it is over, and what was wrong, if anything."""
+    values, waiting, playing = placeholders(cluster, node, image), list(names), {}
     while waiting or playing:
         objects = cluster.objects()
         while waiting and _may_join(waiting[0], list(playing)):
@@ -80,7 +84,7 @@ def _play(
             jobs.append("-".join(filter(None, (prefix, step["job"].get("name")))))
             log = "schedule" if "gang" in step["job"] else "record"
             cluster.kubectl(
-                "create", "-f", "-", given=json.dumps(_job(cluster, jobs[-1], step["job"], values))
+                "create", "-f", "-", given=json.dumps(job_manifest(cluster, jobs[-1], step["job"], values))
             )
         if "kubectl" in step:
             cluster.kubectl(*shlex.split(step["kubectl"]))
@@ -128,7 +132,7 @@ def _check_why(cluster: Cluster, job: str, step: Step, log: str | None) -> None:
             raise Failure(f"expected {wanted} and exit code {code}; got {report}")
 
 
-def _job(cluster: Cluster, name: str, given: Step, values: dict[str, str]) -> Manifest:
+def job_manifest(cluster: Cluster, name: str, given: Step, values: dict[str, str]) -> Manifest:
     """In the guest, Pods are without a network of their own, which is slow to make."""
     container = {"name": "worker", "image": values["IMAGE"], "command": ["sleep", "3600"]}
     pod = {
