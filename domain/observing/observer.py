@@ -270,7 +270,7 @@ class Observer:
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
         body, digest = self._manifest_if_changed(seen.object, pod, previous)
         group = None if previous is None else previous.group
-        is_alone = previous is None and self._gangs.is_bound_daemon_without_gang(pod)
+        is_alone = previous is None and self._gangs.put_daemon_without_gang(key, pod)
         if not is_alone and (body is not None or self._gangs.pod_names_missing_gang(pod, group)):
             group = yield from self._gangs.resolve_group_of_pod(pod, key)
         logged = () if previous is None else previous.verdicts

@@ -94,7 +94,6 @@ def listed_kind_name(api_group: str, kind: str) -> str | None:
 
 
 @lru_cache(maxsize=256)
-@lru_cache(maxsize=256)
 def kind_read_order(api_group: str, kind: str) -> int:
     """Return a kind's sort key for objects read at the same time: groups before Pods, Events last."""
     if (api_group, kind) in EVENTS:

@@ -100,8 +100,8 @@ class ObservedGangs:
         self._priorities = journal.open_dict("priorities", str, int)
         """The priority of each gang, by its key in the log. Without present Pods, it is the last one."""
         self._present = PresentPods(journal)
-        self._lone_daemon_labels: dict[str, dict[str, str] | None] = {}
-        """By the name of a DaemonSet: labels of its Pods that are known to name no gang."""
+        self._daemon_refs: dict[str, tuple[object, tuple[GangRef, ...]]] = {}
+        """By the name of a DaemonSet: its last Pod's owner and labels, and references to gangs."""
 
     def is_derived_group(self, kind: Kind, key: str) -> bool:
         """Return whether ganger derived this group from other objects, so the cluster does not list it."""
@@ -119,19 +119,26 @@ class ObservedGangs:
 
     # Pods and jobs
 
-    def is_bound_daemon_without_gang(self, pod: TrimmedPod) -> bool:
-        """Whether no gang can ever have this Pod. Most Pods of a large cluster are of DaemonSets."""
+    def put_daemon_without_gang(self, key: str, pod: TrimmedPod) -> bool:
+        """Record a new, bound Pod of a DaemonSet; return False if it needs the general way.
+
+        Most Pods of a large cluster are such Pods. Only a Workload of their DaemonSet can be their gang.
+        """
         metadata, spec = pod.metadata, pod.spec
         owners = metadata.owner_references or ()
         if len(owners) != 1 or (owners[0].kind, owners[0].api_version) != ("DaemonSet", "apps/v1"):
             return False
         if metadata.annotations or spec.scheduling_group or not spec.node_name:
             return False
-        if self._lone_daemon_labels.get(owners[0].name, {}) != metadata.labels:
-            if any(each.gang != owners[0].uid for each in gang_refs_of(pod)):
+        owner = owners[0]
+        like, refs = self._daemon_refs.get(owner.name, (None, ()))
+        if like != (owner, metadata.labels):
+            refs = gang_refs_of(pod)
+            if any(each.gang != owner.uid for each in refs):
                 return False
-            self._lone_daemon_labels[owners[0].name] = metadata.labels
-        return True
+            self._daemon_refs[owner.name] = (owner, metadata.labels), refs
+        self._members.add_pod(key, refs)
+        return self._members.gang_key_of_pod(key) is None
 
     def put_pod(self, key: str, pod: TrimmedPod, group: str | None) -> Iterator[Payload]:
         if (default := self._members.default_group_of(key)) is not None:

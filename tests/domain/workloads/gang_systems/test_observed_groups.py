@@ -390,3 +390,20 @@ def test_pod_of_a_daemon_set_joins_the_gang_that_it_names_whatever_its_siblings_
     state = _state(tmp_path, added(*gangs, *(pods[index] for index in order)))
 
     assert groups_in(state) == {"train": ["labelled"], "other": ["annotated"]}
+
+
+@pytest.mark.parametrize("order", list(permutations(range(3))), ids=str)
+def test_bound_pods_of_a_daemon_set_join_its_workload_in_any_order(order, tmp_path) -> None:
+    owner = {"apiVersion": "apps/v1", "kind": "DaemonSet", "name": "agent", "uid": "u", "controller": True}
+    pods = [pod(name, labels={"app": "agent"}, ownerReferences=[owner]) for name in "ab"]
+    for each in pods:
+        each["spec"]["nodeName"] = "n1"
+    spec = {
+        "queueName": "q",
+        "podSets": [{"name": "main", "count": 2, "template": {"spec": pod("t")["spec"]}}],
+    }
+    objects = [*pods, _object("kueue.x-k8s.io/v1beta2", "Workload", "w", spec, ownerReferences=[owner])]
+
+    state = _state(tmp_path, added(node("n1", 8), *(objects[index] for index in order)))
+
+    assert groups_in(state) == {"w": ["a", "b"]}
