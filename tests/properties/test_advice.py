@@ -41,6 +41,7 @@ def busy_cluster(seed, waiting):
 @example(busy_cluster(111, 12), 3)  # the first flavor of a job has too small nodes
 @example(busy_cluster(742, 5), 2)  # the job ahead needs the quota of a job that never runs
 @example(busy_cluster(2377, 2), 1)  # a later flavor has too small nodes
+@example(busy_cluster(323, 5), 1)  # a smaller job waits behind the head of a strict queue
 def test_why_outlook_and_remedies_agree_with_brute_force(busy, index):
     own = busy.progress[busy.waiting[index % len(busy.waiting)].subject]
     with case_of(busy.objects, own.job.subject) as case:
@@ -181,7 +182,11 @@ def check_rivals(busy, own, answer):
             rivals = [each for each in sums.waiting if each != own]
             if remedy.kind == Fix.WAIT_FOR_JOBS and own.job.pods - len(own.nodes) == 1:
                 ahead = jobs_ahead(busy, own)
+                # A larger job that is left out here still blocks its strict queue.
+                blocked = {e.job.name for e in sums.after_kueue(sums.waiting) if sums.is_gated(e)}
+                blocked &= {e.job.name for e in rivals if e.job.team in busy.strict and e not in ahead}
                 rivals = [e for e in rivals if e in ahead or not own.job.requests <= e.job.requests]
+                rivals = [e for e in rivals if e.job.name not in blocked]
             assert (sums.is_gated(own) and part != own) or not sums.can_lose_room(part, rivals), remedy.change
     for remedy in answer.would_help:
         if remedy.rivals and remedy.kind != Fix.WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):

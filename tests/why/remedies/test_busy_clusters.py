@@ -1,6 +1,7 @@
 """The advice on busy clusters: simulated ones, and a day under a real Kueue. See also the properties."""
 
 import csv
+import re
 from contextlib import closing
 
 import pytest
@@ -128,7 +129,7 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
         now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
         at = {"position": recorded_day.log.position_at(now), "now": now}
         told = why_job(recorded_day, Ref.parse(f"Job/{key}"), budget=SearchBudget(None), **at)
-        assert harmless(told) or told.would_help[0].change.startswith("wait for the jobs ahead"), key
+        assert harmless(told) or re.match("wait: .* ahead of it", told.would_help[0].change), key
 
 
 @pytest.mark.slow

@@ -283,7 +283,9 @@ def _check_waits(items, own, log):
     rows = [each for each in items if each.type == "GroupAttempted"]
     assert [_number(r"(\d+) failed attempt", each.text) for each in rows] == [each.count for each in rows]
     assert sum(each.count for each in rows) == len(failed)
-    for row in rows:
+    pods = (msgspec.json.decode(e.payload.object) for e in log if isinstance(e.payload, ev.PodAdded))
+    urgent = {each["metadata"]["uid"] for each in pods if each["spec"].get("priorityClassName")}
+    for row in rows:  # a higher priority does not overtake
         ends = (e for e in own if e.position > row.position and isinstance(e.payload, ev.PodBound))
         if "it started" not in row.text or "had the room" not in row.text:
             continue
@@ -301,7 +303,7 @@ def _check_waits(items, own, log):
                 created[event.payload.key] = event.at
             elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
                 later.add(event.payload.uid)
-        assert _number(r"(\d+) later job", row.text) == len(later), row.text
+        assert _number(r"(\d+) later job", row.text) == len(later - urgent), row.text
         assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}:")
 
 
