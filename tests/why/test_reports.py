@@ -15,7 +15,7 @@ HEADLINES = {
     "quota-half-created": "creation.quotaExceeded",
     "suspended": "controller.suspended",
     "kubelet-rejects": "startup.rejected",
-    "scale-from-zero": "scheduling.resourceAbsent",
+    "scale-from-zero": "scheduling.noScaleUp",
     "device-plugin-gone": "scheduling.devicePluginGone",
     "two-half-started": "scheduling.deadlock",
 }
