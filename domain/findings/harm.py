@@ -51,7 +51,7 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
             is_detail |= each.misplaces or _stops_work_but_rivals_gain(each)
             is_detail |= finding.is_about_capacity and not gives_up and _is_any_of(each, shrinks)
-            is_detail |= is_mistake and harm is Harm.OTHER_NODES
+            is_detail |= is_mistake and (harm is Harm.OTHER_NODES or each.kind is Fix.USE_OTHER_NODES)
             is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS
             is_detail |= has_idle_nodes and _is_any_of(each, {Fix.ADD_NODES})
             remedy = replace(each, is_detail=is_detail)

@@ -75,6 +75,7 @@ class Fix:
     CORRECT_VALUE: Final = RemedyKind("correctValue", Harm.AS_MEANT)
     COVER_RESOURCE: Final = RemedyKind("coverResource", Harm.NOTHING)
     CREATE: Final = RemedyKind("create", Harm.NOTHING)
+    CREATE_BESIDE_JOB: Final = RemedyKind("create", Harm.RECREATES)
     CREATE_OBJECT: Final = RemedyKind("createObject", Harm.NOTHING)
     DELETE: Final = RemedyKind("delete", Harm.NOTHING)
     DELETE_MEMBERS: Final = RemedyKind("deleteMembers", Harm.NOTHING)

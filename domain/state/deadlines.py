@@ -9,7 +9,7 @@ Source: Kubernetes, pastActiveDeadline of the kubelet and of the Job controller;
 reconcileMaxExecutionTime. The time that a Pod then takes to stop is not counted.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.times import SECOND
@@ -39,13 +39,6 @@ def latest_deadline(state: State, pods: Iterable[Pod], now: int) -> int | None:
             return None
         ends.append(end)
     return max(ends, default=None)
-
-
-def deadline_sort_key(state: State, pods: Sequence[Pod]) -> tuple[bool, bool, int]:
-    """Return a key that sorts jobs by deadline, with the jobs that still have pending Pods last."""
-    alive = [pod for pod in pods if not pod.terminal]
-    end = latest_deadline(state, alive, state.at)
-    return any(pod.node is None for pod in alive), end is None, end or 0
 
 
 def max_run_seconds(state: State, pod: Pod) -> int | None:

@@ -208,7 +208,7 @@ def test_a_job_that_can_miss_its_own_deadline_is_warned():
     owner, pod = job("train", 8, 2)
     owner["spec"]["activeDeadlineSeconds"], owner["status"] = 10**9, {"startTime": "2026-01-01T00:02:00Z"}
     assert (
-        "its own deadline passes in"
+        "unless its own deadline is raised"
         in ask_why(*job("large", 64, nodeName="n"), owner, pod).would_help[0].change
     )
 

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.contention import overtakes, pod_start_time
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.ages import for_duration_suffix, format_duration, format_duration_ceil
@@ -17,13 +16,12 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
-from ganger.domain.state.deadlines import latest_deadline
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import PREEMPT_LOWER, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
+from ganger.why.checks.awaited.ending_jobs import latest_end_of, pod_will_end, running_job_of
 from ganger.why.checks.common.free_room import exceeds_empty_nodes
 from ganger.why.counterfactuals.protected_pods import is_system_pod
 from ganger.why.outlook.competing_jobs import (
@@ -168,9 +166,9 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
 
 def _with_time_or_rivals(case: Case, wait: Remedy) -> Remedy:
     """Add to the wait of a job with none ahead when the room is free at the latest, and who can take it."""
-    keys = (edit.key for edit in wait.edits if isinstance(edit, DeleteObject) and edit.kind == "Pod")
-    pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
-    if wait.proved and (end := latest_deadline(case.state, pods, case.now)) is not None:
+    ends = [latest_end_of(case, Ref.parse(each)) for each in wait.subjects] if wait.proved else []
+    if ends and None not in ends:
+        end = max(each or 0 for each in ends)
         within = format_duration_ceil(max(end - case.now, SECOND))
         wait = replace(
             wait,
@@ -187,9 +185,8 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
     )
     if end <= case.now or (wait.free_by or end) < end:
         return wait
-    return replace(
-        wait, phrase=(*wait.phrase, f"; but its own deadline passes in {format_duration(end - case.now)}")
-    )
+    left = f" fails in {format_duration(end - case.now)}, unless its own deadline is raised"
+    return replace(wait, phrase=(*wait.phrase, "; but ", case.job.parts[0].ref, left))
 
 
 def wait_history_of_case(case: Case) -> WaitSummary:
@@ -254,7 +251,7 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
 
 
 def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]:
-    """Yield a clause naming the jobs that use the resource that this job lacks, the largest first."""
+    """Name the jobs that use the resource that this job lacks, largest first, and what protects them."""
     resource, nodes = _lacking_resource_and_nodes(case, main)
     job_pods, used = {pod.key for pod in case.job.pods}, dict[Ref, list[Pod]]()
     for pod in case.state.pods.values() if resource else ():
@@ -282,6 +279,9 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
         )
         end = by_count(len(largest), ", which does not end", ", which do not end") if only_lasting else ""
         yield f"{resource} is used by ", *who, end
+    own = (pod.spec for pod in case.job.pending[:1] if pod.spec.preemption_policy != PREEMPT_LOWER)
+    if any(pods[0].spec.priority < spec.priority for spec in own for pods in used.values()):
+        yield ("it may not preempt jobs of lower priority: its preemptionPolicy is Never",)
 
 
 def _lacking_resource_and_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:

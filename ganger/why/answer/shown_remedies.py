@@ -56,9 +56,10 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
         words.append(f"stops {count_noun(pods, 'Pod')}")
         if all(audience.sees(each.subject) for each in loses):
             seconds = sum(each.run_seconds for each in loses) // pods
+            only_serve = all(each.subject.startswith("Deployment/") for each in loses)
             lost = (
                 f", and loses {format_duration(seconds * SECOND)} of work"
-                if seconds >= 60 and not remedy.stops_no_work
+                if seconds >= 60 and not (remedy.stops_no_work or only_serve)
                 else ""
             )
             cards = f" {'on' if lost else 'with'} {format_gpus(gpus)} {gpu_noun(gpus)}" if gpus else ""

@@ -15,6 +15,8 @@ class Shortfall(NamedTuple):
     counted: int
     has_succeeded: bool
     """Whether a member has succeeded."""
+    short_leaves: tuple[Group, ...]
+    """In a tree, the PodGroups that are below their own minimum."""
 
 
 def gang_shortfall(case: Case) -> Shortfall | None:
@@ -37,4 +39,6 @@ def gang_shortfall(case: Case) -> Shortfall | None:
     succeeded = state.member_counts().succeeded
     counted = tree.count_toward_minimum(lambda leaf: working[leaf] + succeeded(leaf))
     has_succeeded = any(succeeded(leaf.group.key) for leaf in tree.leaves())
-    return Shortfall(group, counted, has_succeeded) if counted < group.min_count else None
+    leaves = (leaf.group for leaf in tree.leaves() if leaf is not tree)
+    short = tuple(each for each in leaves if working[each.key] + succeeded(each.key) < each.min_count)
+    return Shortfall(group, counted, has_succeeded, short) if counted < group.min_count else None

@@ -12,7 +12,6 @@ from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.resources import PODS
-from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
@@ -74,7 +73,7 @@ class _RunningJobs:
             and (not self._only_ending or job.can_end())
         ):
             priority = max(each.spec.priority for each in running)
-            end = deadline_sort_key(context.state, pods) if self._only_ending else ()
+            end = job.end_sort_key() if self._only_ending else ()
             unit = _RunningJob(
                 job.subject, priority, pods, len(running), context.waiting_claims.are_used_by(running), end
             )

@@ -42,7 +42,7 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
             as_it_was = context.recreate_entity_edit(leave_unchanged)
             if recreated is not None and as_it_was is not None:
                 is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
-                what = "its job" if is_made else f"{group.kind} {group.key}{_pods_or_tree_clause(context)}"
+                what = "the job" if is_made else f"{group.kind} {group.key}{_pods_or_tree_clause(context)}"
                 if group.foreign and not is_made and len(context.groups) > 1:
                     root = context.groups[0]
                     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "

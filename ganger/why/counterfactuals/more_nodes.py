@@ -143,6 +143,8 @@ def _model_nodes(context: SearchContext) -> list[str]:
             not _may_use_node_like(context, name),
             not serves(name),
             context.shortfall.new_nodes_needed(name),
+            context.shortfall_before_jobs_end.new_nodes_needed(name),
+            len(context.state.nodes.facts(name).taints),
         ),
     )
 

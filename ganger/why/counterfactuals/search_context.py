@@ -32,6 +32,7 @@ class OtherJob(NamedTuple):
     subject: str
     pods: Sequence[Pod]
     can_end: Callable[[], bool]
+    end_sort_key: Callable[[], tuple[int, ...]]
 
 
 @dataclass(frozen=True)

@@ -37,7 +37,8 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     extended = [_append_steps(case, each, _pod_slot_or_volume_steps(case, each)) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
-    if any(not one.leaves_job_blocked for each in extended for one in each.remedies):
+    cures = (one for each in extended for one in each.remedies if one.kind is not Fix.DROP_GROUPS)
+    if not all(one.leaves_job_blocked for one in cures):
         return extended
     from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_unknown_cause
 

@@ -16,7 +16,6 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manif
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
@@ -35,13 +34,11 @@ from ganger.why.case.job_edits import (
     lower_minimum_at_source_remedy,
     template_edits,
 )
-from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
+from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.counterfactuals.rivals import needs_only_resources
 from ganger.why.counterfactuals.search_context import combine_remedies
 
 _JOB = BatchJobReader.declared
-_MOST_MOVED = 2
 
 
 def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None:
@@ -68,7 +65,8 @@ def with_victims_clause(
     victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
     if not (jobs := jobs or _distinct_owning_jobs(case, victims)):
         return remedy
-    preempts = " (preempts jobs such as " if are_examples else " (preempts "
+    then = "then it " if remedy.kind == Fix.WAIT_FOR_JOBS else ""
+    preempts = f" ({then}preempts {'jobs such as ' if are_examples else ''}"
     return replace(remedy, phrase=(*remedy.phrase, preempts, *join_first_few((ref,) for ref in jobs), ")"))
 
 
@@ -85,41 +83,6 @@ def shrink_to_bound_pods_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
     if FreeRoom(case.state, is_empty=True).count_fitting_pods(job.pending) == 0 < len(job.pending):
         return None
     return fewer_pods_remedy(case, by=len(plan.pods))
-
-
-def move_services_remedy(case: Case, later: Case, deletion: Remedy) -> Remedy | None:
-    """Propose to move the one or two Deployments that `deletion` stops, if other nodes have room."""
-    jobs = list(map(Ref.parse, deletion.subjects))
-    if len(jobs) > _MOST_MOVED or any(job.kind != "Deployment" for job in jobs):
-        return None
-    after = later.after_edits(deletion.edits)
-    if (
-        after is None
-        or (plan := plan_job_with_all_pods(after)).entity is None
-        or plan.entity.gate is not None
-    ):
-        return None
-    taken = {each.node for each in plan.trial.decide(plan.entity).bindings}
-    pods = [pod for job in jobs for pod in case.for_other_job(job).job.bound if pod.node in taken]
-    (room := FreeRoom(case.state)).exclude_nodes(taken)
-    if not pods or not all(
-        needs_only_resources(case.state, pod)
-        and not case.state.has_claims([pod])
-        and room.count_fitting_shapes({pod.spec.shape: len(pods)}) == len(pods)
-        for pod in pods
-    ):
-        return None
-    nodes = first_few(sorted({str(pod.node) for pod in pods}))
-    return Remedy(
-        kind=Fix.MOVE_SERVICE,
-        phrase=(
-            "move ",
-            *join_first_few((job,) for job in jobs),
-            f" from {nodes} to other nodes, which have room",
-        ),
-        edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
-        subjects=deletion.subjects,
-    )
 
 
 class _RemedyTranslator:
@@ -150,7 +113,28 @@ class _RemedyTranslator:
             self._top is not None or any(map(self._has_controller, change.subjects))
         ):
             return self._delete_jobs_remedy(change)
-        return replace(change, commands=kubectl_commands_for(self._case, change.edits))
+        change = replace(change, commands=kubectl_commands_for(self._case, change.edits))
+        job = self._case.job
+        if change.kind is Fix.CREATE and change.after and job.wanted and job.parts and not job.missing:
+            words = (*change.phrase, ", if another job belongs to the gang")
+            return replace(change, kind=Fix.CREATE_BESIDE_JOB, phrase=words)
+        return self._with_smaller_job(change) if change.kind is Fix.LOWER_MINIMUM else change
+
+    def _with_smaller_job(self, change: Remedy) -> Remedy | None:
+        """Shrink an operator's job with its gang, or its Pods would wait for the ranks without a node."""
+        job, size = self._case.job, int(change.after or 0)
+        top = job.parts[0] if job.parts else None
+        if top is None or top.facts is None or top.declared is _JOB or str(job.wanted) != change.before:
+            return change
+        if not top.facts.pods_need_each_other or size >= (top.facts.minimum or job.wanted or 0):
+            return change
+        fewer = fewer_pods_remedy(self._case.for_other_job(top.ref), by=(job.wanted or 0) - size)
+        if fewer is None:
+            return None
+        both = combine_remedies(fewer, change)
+        return replace(
+            change, phrase=(*change.phrase, ", ", *fewer.phrase), edits=both.edits, commands=both.commands
+        )
 
     def _edits_uncreated_object(self, change: Remedy) -> bool:
         """Return True if the remedy edits a Pod or group that is only planned, not yet created."""

@@ -18,7 +18,7 @@ from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
-from ganger.why.checks.awaited.ending_jobs import job_will_end, running_job_of
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
@@ -97,7 +97,8 @@ class JobSearch:
 
 def other_job_of(case: Case, pod: Pod) -> OtherJob:
     ref = running_job_of(case, pod)
-    return OtherJob(ref.subject, case.for_other_job(ref).job.pods, partial(job_will_end, case, ref))
+    pods = case.for_other_job(ref).job.pods
+    return OtherJob(ref.subject, pods, partial(job_will_end, case, ref), partial(end_sort_key, case, ref))
 
 
 # The search for changes that would start a Pod or a group. Each is tested on a Trial.

@@ -21,12 +21,14 @@ from ganger.domain.findings.finding import (
     Stage,
 )
 from ganger.domain.findings.harm import ranked_remedies
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import Harm
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.outlook.later_copies import users_of_nodes
@@ -162,7 +164,7 @@ class _RemedyTests:
         if not findings:
             return findings
         if (prospect := prospect_of(case, findings)).needs_repair:
-            return [each.without_wait_remedy() for each in findings]
+            return [self._with_lasting_quota(each).without_wait_remedy() for each in findings]
         if prospect.is_tested and not self._waits_for_stuck_member():
             from ganger.why.remedies.waiting import search_wait_remedy
 
@@ -179,6 +181,16 @@ class _RemedyTests:
                 )
                 return [replace(main, remedies=(wait, *main.remedies)) if wait else main, *others]
         return findings
+
+    def _with_lasting_quota(self, finding: Finding) -> Finding:
+        """Size the raised quotas of a job that cannot start for the time when the running jobs have ended."""
+        others = [each for each in finding.remedies if each.kind != Fix.RAISE_QUOTA]
+        if finding.never or len(others) == len(finding.remedies):
+            return finding
+        later = findings_of(case_after_other_jobs(self._case, self._findings))
+        same = (each for one in later if one.code == finding.code for each in one.remedies)
+        raises = [each for each in same if each.kind == Fix.RAISE_QUOTA]
+        return replace(finding, remedies=(*raises, *others)) if raises else finding
 
     def _waits_for_stuck_member(self) -> bool:
         """Return True if the job lacks Pods while a member is stuck, which may delay their creation.
@@ -202,7 +214,7 @@ class _RemedyTests:
             return findings
         from ganger.why.remedies.across_stages import quota_and_nodes_remedy
 
-        whole = quota_and_nodes_remedy(self._case, self._findings, self._budget)
+        whole = quota_and_nodes_remedy(self._case, findings, self._budget)
         if whole is None:
             return findings
         return [
@@ -230,11 +242,17 @@ class _RemedyTests:
                     from ganger.why.remedies.rival_jobs import check_against_rivals
 
                     found = check_against_rivals(promised, self._findings[0], found)
-                if found.kind == Fix.LOWER_MINIMUM and self._needs_repair:
-                    found = replace(found, phrase=(*found.phrase, f", if it can run with {found.after}"))
-                if found.kind is Fix.DROP_PLACEMENT and found.before == "nodeSelector":
-                    found = replace(found, phrase=(*found.phrase, ", if other nodes will do"))
-                yield found
+                yield replace(found, phrase=(*found.phrase, *self._condition_for(found)))
+
+    def _condition_for(self, remedy: Remedy) -> Phrase:
+        """Return what must be true of the job for `remedy` to be right, and only its owner knows."""
+        if remedy.kind == Fix.LOWER_MINIMUM and self._needs_repair:
+            return (f", if it can run with {remedy.after}",)
+        if remedy.kind is Fix.DROP_PLACEMENT and remedy.before == "nodeSelector":
+            return (", if other nodes will do",)
+        return (
+            (", if it may use these nodes",) if remedy.kind is Fix.TOLERATE and not self._needs_repair else ()
+        )
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == Fix.WAIT_FOR_RETRY):
@@ -250,12 +268,9 @@ class _RemedyTests:
         """
         from ganger.why.counterfactuals.higher_priority import search_higher_priority
         from ganger.why.counterfactuals.would_help import HelpfulChanges
-        from ganger.why.remedies.job_remedies import (
-            move_services_remedy,
-            shrink_to_bound_pods_remedy,
-            to_job_remedy,
-        )
+        from ganger.why.remedies.job_remedies import shrink_to_bound_pods_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
+        from ganger.why.remedies.moved_services import move_services_remedy
 
         case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:
@@ -280,7 +295,8 @@ class _RemedyTests:
         found = {each.kind: each for each in (*now.changes, *repairs.changes)}
         others = [None if Fix.LOWER_MINIMUM in found else shrink_to_bound_pods_remedy(case, search.plan)]
         if self._needs_repair and Fix.DELETE in found:
-            others.append(move_services_remedy(case, base, found[Fix.DELETE]))
+            with self._skip_search_on_failure("moving a service"):
+                others.append(move_services_remedy(case, base, found[Fix.DELETE], self._budget))
         verified = map(self._verify_if_needed, filter(None, others))
         yield from (each for each in verified if each.proved or each.then_waits)
 

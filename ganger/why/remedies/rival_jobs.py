@@ -181,7 +181,7 @@ def _rivals_taking_quota(
     if is_anew and is_strict and (behind_all := [*queue.ahead, *queue.behind]):
         return behind_all
     settled = queued.predictions_for_all_workloads
-    if is_anew or _frees_room_gradually(remedy):
+    if is_anew or (_frees_room_gradually(remedy) and not _displaces_no_workload(queued)):
         settled = queued.predictions_without_workload
     elif queued.workload.key in settled.admitted:
         return (
@@ -204,6 +204,15 @@ def _rivals_taking_quota(
         keys += [each.key for each in waiting if not queued.for_other_workload(each).lacks_quota]
     jobs = map(job_of, keys)
     return [job for job in dict.fromkeys(jobs) if not (is_strict and job in queue.behind)]
+
+
+def _displaces_no_workload(queued: "QueuedWorkload") -> bool:
+    """Whether Kueue admits the job beside all that it would admit without the job, to the same flavors."""
+    beside = queued.predictions_for_all_workloads.admitted
+    return queued.workload.key in beside and all(
+        key in beside and (beside[key].flavors, beside[key].counts) == (each.flavors, each.counts)
+        for key, each in queued.predictions_without_workload.admitted.items()
+    )
 
 
 def _strict_fifo_rivals(queued: "QueuedWorkload") -> list[str]:

@@ -1,6 +1,7 @@
 """Determines which running jobs end by themselves."""
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.deadlines import latest_deadline
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pod_ends import will_end
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
@@ -41,6 +42,23 @@ def job_will_end(case: Case, ref: Ref) -> bool:
     other = case.for_other_job(ref)
     pods_end = all(pod_will_end(case, pod) for pod in other.job.bound)
     return pods_end and not needs_more_bound_pods(other) and diagnose_stalled_job(case, ref) is None
+
+
+def latest_end_of(case: Case, ref: Ref) -> int | None:
+    """Return when time limits end the Pods of the job `ref`; None if none is known to.
+
+    The deadline of a job that makes other jobs does not count: a RayJob can leave its RayCluster running.
+    """
+    job = case.for_other_job(ref).job
+    ends = [latest_deadline(case.state, (pod for pod in job.pods if not pod.terminal), case.now)]
+    ends += (top.facts.deadline for top in job.parts[:1] if top.facts and not top.facts.makes)
+    return min((end for end in ends if end is not None and end >= case.now), default=None)
+
+
+def end_sort_key(case: Case, ref: Ref) -> tuple[bool, bool, int]:
+    """Return a key that sorts jobs by their latest end, with the jobs that still have pending Pods last."""
+    end = latest_end_of(case, ref)
+    return bool(case.for_other_job(ref).job.pending), end is None, end or 0
 
 
 def needs_more_bound_pods(case: Case) -> bool:

@@ -9,9 +9,8 @@ from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.wording import by_count
-from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, pod_will_end
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end, job_exists
 from ganger.why.counterfactuals.trials import minimal_subset
 
@@ -37,7 +36,7 @@ def with_quota_user_advice(
     if not should_examine_other_jobs(case):
         return finding
     pods = {job: case.for_other_job(job).job.pods for job in jobs if job_will_end(case, job)}
-    ends = {job: deadline_sort_key(case.state, each) for job, each in pods.items()}
+    ends = {job: end_sort_key(case, job) for job in pods}
     gpus = {
         job: sum(count_gpu_devices(pod.spec.shape.requests) for pod in each) for job, each in pods.items()
     }

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Fix, Stage
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.jobs.owners import owning_job_of
@@ -60,6 +61,8 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     missing = by_count(lacking, "the missing Pod", f"the {lacking} missing Pods")
     if short.group.kind != POD_GROUP:
         missing = "the missing Pods"
+    leaves = join_first_few((Ref.parse(each.subject),) for each in short.short_leaves)
+    verb = by_count(len(short.short_leaves), "has", "have")
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
     if any(owning_job_of(each["metadata"]) for each in manifests):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
@@ -71,7 +74,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
         code="binding.short",
         status=status,
         summary=_SUMMARY,
-        clauses=((has,), (why,)),
+        clauses=(*([(*leaves, f" {verb} too few Pods")] if leaves else ()), (has,), (why,)),
         remedies=untested_remedy(Fix.NEXT_STEP, step),
         results_from=(Stage.STARTUP,),
     )

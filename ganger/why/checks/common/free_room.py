@@ -17,7 +17,11 @@ from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import needed_pod_count
-from ganger.why.explaining.misfits.closed_nodes import describe_closed_nodes, domains_needing_closed_nodes
+from ganger.why.explaining.misfits.closed_nodes import (
+    DomainWithClosedNodes,
+    describe_closed_nodes,
+    domains_needing_closed_nodes,
+)
 from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 from ganger.why.explaining.misfits.why_none_fits import describe_oversized_request
 from ganger.why.explaining.topology_domains import domain_noun
@@ -112,10 +116,12 @@ def with_lasting_cause_first(
         filter(None, (describe_oversized_request(nodes, name, int(n)) for name, n in shape.requests))
     )
     is_said = any(text in each for text in oversized for each in clauses)
-    is_said |= any(
-        each.is_closed for each in nodes.room_around_closed_nodes(None)
-    )  # that node is large enough
-    return tuple((text,) for text in oversized) if oversized and not is_said else clauses
+    around = list(nodes.room_around_closed_nodes(None))  # these nodes are large enough
+    is_closed_out = around and all(each.is_closed and not each.now for each in around)
+    if is_closed_out and not nodes.is_any_not_meant(each.node.name for each in around):
+        first, *more = describe_closed_nodes(DomainWithClosedNodes("", 1, around), None, shape.tolerations)
+        return (*first, ", and no other node suits it"), *more, *((text,) for text in oversized)
+    return tuple((text,) for text in oversized) if oversized and not (is_said or around) else clauses
 
 
 def fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:

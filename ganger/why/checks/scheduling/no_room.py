@@ -7,7 +7,8 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
@@ -91,6 +92,7 @@ class PodsDoNotFitCheck(Check):
                 summary = (who, " has too few Pods")
             elif who != "it":
                 summary = ("the Pods of ", who, " do not fit")
+            clauses = (*clauses, *_whole_tree_request_clauses(case, unit))
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
@@ -126,6 +128,16 @@ class PodsDoNotFitCheck(Check):
         yield with_cause_objects_and_resource(
             _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
         )
+
+
+def _whole_tree_request_clauses(case: Case, unit: SchedulingUnit) -> Iterator[Phrase]:
+    """Yield what all waiting Pods of a tree request of the lacking resource, if the nodes have less free."""
+    resource = unit.analysis.cause and unit.analysis.cause.resource
+    pods = list(unit.state.pending_pods_of(unit.entity)) if unit.entity else []
+    has, used = case.state.nodes.allocatable_and_used_totals().get(resource or "", (0, 0))
+    if resource and has and (total := sum(pod.spec.shape.requested(resource) for pod in pods)) > has - used:
+        asked, free = format_amount_pair(resource, total, max(has - used, 0))
+        yield (f"the waiting Pods of the tree request {asked} {resource}; all nodes have {free} free",)
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:

@@ -173,7 +173,7 @@ def _prior_pod_set_quota_clauses(queued: QueuedWorkload, failed: Sequence[Flavor
     for each in queued.admission.grades if failed else ():
         if each.pod_set == failed[0].pod_set:
             return
-        if each.chosen:
+        if each.chosen and any(other.flavor != each.flavor for other in failed):
             first = f"pod set {each.pod_set} takes quota of flavor {each.flavor} first"
             yield (f"{first}, then comes pod set {failed[0].pod_set}",)
 
@@ -299,25 +299,31 @@ def _quota_user_clauses(
     for each in borrowers[:_MAX_NAMED_USERS]:
         borrowed = format_amount(pair.resource, tree.borrowed(each, pair))
         yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
-    workloads = queued.other_quota_users(short)
-    users = [_describe_quota_user(queued, holder, pair, unit) for holder in workloads[:_MAX_NAMED_USERS]]
-    named = {*(each.key for each in workloads[:_MAX_NAMED_USERS]), *queued.own_reserved_workloads}
+    by_job: dict[Ref, list[KueueWorkload]] = {}  # a Deployment has a Workload for each Pod
+    for user in queued.other_quota_users(short):
+        by_job.setdefault(queued.job_of(user.key), []).append(user)
+    largest = sorted(by_job.values(), key=lambda some: -_quota_used_by(some, pair))[:_MAX_NAMED_USERS]
+    users = [_describe_quota_user(queued, some, pair, unit) for some in largest]
+    named = {*(each.key for some in largest for each in some), *queued.own_reserved_workloads}
     sharing = (each for node in (queue.node, *others) for each in tree.workloads_with_quota(node, pair))
     if rest := [each for each in sharing if each.key not in named] if users else []:
-        amount = format_amount(
-            pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
-        )
-        users.append((f"{len(rest)} more {by_count(len(rest), 'uses', 'use')} {amount}{unit}",))
+        amount = format_amount(pair.resource, _quota_used_by(rest, pair))
+        number = len({queued.job_of(each.key) for each in rest})
+        users.append((f"{number} more {by_count(number, 'uses', 'use')} {amount}{unit}",))
     if users:
         yield join_phrases(users, "; ")
 
 
+def _quota_used_by(workloads: Sequence[KueueWorkload], pair: FlavorResource) -> int:
+    return sum(each.reservation.usage[pair] for each in workloads if each.reservation)
+
+
 def _describe_quota_user(
-    queued: QueuedWorkload, user: KueueWorkload, pair: FlavorResource, unit: str
+    queued: QueuedWorkload, workloads: Sequence[KueueWorkload], pair: FlavorResource, unit: str
 ) -> Phrase:
-    quota = user.reservation
+    user, quota = workloads[0], workloads[0].reservation
     assert quota is not None
-    text = f" uses {format_amount(pair.resource, quota.usage[pair])}{unit}"
+    text = f" uses {format_amount(pair.resource, _quota_used_by(workloads, pair))}{unit}"
     text += for_duration_suffix(quota.since_us, queued.case.now)
     pods = [pod for pod in queued.queues.pods_of(user.key) if not pod.terminal]
     if user.evicted:
@@ -438,6 +444,8 @@ def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding:
         list(filter(None, map(lacking_resources, queued.failed_flavor_attempts))),
     )
     lacking = [each for short in flavors for each in short]
+    workloads = 1 + len(queued.waiting_siblings)
+    needed = {each.pair: total_request_of_job(queued, queue, each) // workloads for each in lacking}
     holders = {holder.key: holder for each in lacking for holder in queued.other_quota_users(each)}
     for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
         for other in tree.queues_under(each.limit.node) if each.limit else ():
@@ -454,7 +462,7 @@ def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding:
         for holder in gone:
             tree.remove(holder)
         fits = any(
-            all(tree.free(queue.node, each.pair) >= each.request for each in short) for short in flavors
+            all(tree.free(queue.node, each.pair) >= needed[each.pair] for each in short) for short in flavors
         )
         for holder in gone:
             tree.add(holder)

@@ -45,7 +45,7 @@ def kueue_quota_remedies(
 def _raise_limit_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade], *, is_too_large: bool
 ) -> Iterator[Remedy]:
-    """Yield remedies that raise the limiting borrowingLimit, or the ClusterQueue's nominalQuota.
+    """Yield remedies that raise the limiting borrowingLimit or lendingLimit, or the queue's nominalQuota.
 
     If the job exceeds even the unused quota, the new value covers only the job, because the present usage of
     other jobs is no reason for a lasting quota.
@@ -65,6 +65,14 @@ def _raise_limit_remedies(
     for node, more in limits.items():
         if more == lacking:
             yield remedies.raise_quota_remedy(queued, node, "borrowingLimit", more)
+    for lender in tree.queues_under(queued.queues.cohort_root_of(queue)) if lacking and not limits else ():
+        if lender != queue.node and all(
+            amount <= tree.unlendable_quota(lender, pair) - tree.used(lender, pair)
+            and tree.quota(lender, pair).lending_limit is not None
+            for pair, amount in lacking.items()
+        ):
+            yield remedies.raise_quota_remedy(queued, lender, "lendingLimit", lacking)
+            break
     if lacking.keys() <= queue.quotas.keys():
         yield remedies.raise_quota_remedy(queued, queue.node, "nominalQuota", lacking)
 

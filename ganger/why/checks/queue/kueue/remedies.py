@@ -82,7 +82,7 @@ def _kind_of_quota_node(node: QuotaNode) -> ReadKind:
 def raise_quota_remedy(
     queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[FlavorResource, int]
 ) -> Remedy:
-    """Return a remedy that raises nominalQuota or borrowingLimit by an amount per flavor and resource.
+    """Return a remedy that raises nominalQuota, or one of its limits, by an amount per flavor and resource.
 
     It uses a single kubectl command, so that Kueue admits no other job on a half-applied change.
     """
@@ -96,7 +96,8 @@ def raise_quota_remedy(
     steps: dict[str, list[str]] = {}
     for pair, amount in more.items():
         quota, resource = queued.quota_tree.quota(node, pair), pair.resource
-        old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
+        limits = {"borrowingLimit": quota.borrowing_limit, "lendingLimit": quota.lending_limit}
+        old = limits.get(field, quota.nominal) or 0
         new = round_up_to_quota_unit(resource, old + amount)
         fields.append((("spec", *paths[pair], field), to_quantity(resource, new)))
         step = f"from {format_amount(resource, old)} to {format_amount(resource, new)} {resource}"
