@@ -111,6 +111,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     `stops_no_work` means that it removes only idle Pods: deadlocked, left over, or differing from the job's
     template. `is_exact_repair` means that it changes only the deciding value. `misplaces` means that it
     puts the job on hardware that was not meant for it. `is_detail` hides it from the default answer.
+    `suspends` means that Kueue stops the Pods of `evicts`, by suspending their jobs.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -133,6 +134,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     stops_no_work: bool = False
     is_exact_repair: bool = False
     misplaces: bool = False
+    suspends: bool = False
     then_waits: bool = False
     rivals: tuple[str, ...] = ()
     caveat: Phrase = ()

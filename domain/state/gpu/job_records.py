@@ -31,7 +31,7 @@ PROPER_RUN_US: Final = 600 * SECOND
 
 # Source: Kubernetes 1.34, DefaultJobPodFailureBackOff and MaxJobPodFailureBackOff of the Job controller.
 _FIRST_BACKOFF_US: Final = 10 * SECOND
-_LONGEST_BACKOFF_US: Final = 600 * SECOND
+LONGEST_JOB_BACKOFF_US: Final = 600 * SECOND
 
 _REVISIONS: Final = ("controller-revision-hash", "pod-template-hash")
 
@@ -65,7 +65,7 @@ def has_run_for_ten_minutes(since: int | None, now: int) -> bool:
 
 def job_controller_backoff_us(record: JobRecord) -> int:
     """Return the Job controller's delay after the last failure; 0 for Pods of another controller."""
-    return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), _LONGEST_BACKOFF_US)
+    return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), LONGEST_JOB_BACKOFF_US)
 
 
 class PodBeforeEvent(NamedTuple):

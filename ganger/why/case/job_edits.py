@@ -94,8 +94,11 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
         changes: dict[FieldPath, int | str] = {(*parent, each): size for each in names}
         changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
         also, step = "", follow_up_step_clause(case, is_template=False)
+        if fields.get("completionMode") == "Indexed" and fields.get("completions") == fields[name]:
+            changes[(*parent, "completions")] = size  # else the last ranks would run after the others
+            also, patches = ", and its completions", (kubectl_replace_fields(top.ref, changes, group=group),)
         if labelled:  # in one request: a queue could admit the smaller job at once, which fixes its template
-            also = f", and its label min-available to {total - by}"
+            also += f", and its label min-available to {total - by}"
             patches = (kubectl_replace_fields(top.ref, changes, group=group),)
             if not _can_edit_template_labels(top):
                 step = follow_up_step_clause(case, is_template=True)

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import islice
 
@@ -13,6 +14,7 @@ from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.search_budget import BudgetExhausted
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
@@ -109,6 +111,12 @@ def search_jobs_to_wait_for(context: SearchContext, prover: Prover) -> Iterator[
         )
         if len(every := _distinct_jobs([*nearest, *units.deletable_jobs_of(pods)])) > len(nearest):
             proved = _find_minimal_deletion(context, prover, every, 0)
+    if proved is not None and any(each.topology_key for each in context.groups):
+        # The domain that is nearest to fitting need not be the first whose jobs reach their time limits.
+        every = sorted(units.jobs_matching(bool), key=_deletion_sort_key)
+        last = max(each.end for each in every if each.subject in proved.subjects)
+        with suppress(BudgetExhausted):  # then the later wait, which is tested, stands
+            proved = _find_minimal_deletion(context, prover, [e for e in every if e.end < last], 0) or proved
     if proved is not None:
         yield proved
 

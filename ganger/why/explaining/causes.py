@@ -10,6 +10,7 @@ from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import format_amount
+from ganger.domain.kube.resources import insufficient_text
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
@@ -162,7 +163,7 @@ def _build_root_cause(
 ) -> RootCause:
     last = path[-1]
     shapes = findings.shapes.get(last.group, ())
-    path[-1] = last = _with_gpus_as_shortage(state, last, shapes, now)
+    path[-1] = last = with_gpus_as_shortage(state, last, shapes, now)
     is_after_own = any(each.placed for each in findings.groups.values())
     pinned = next((each for each in reversed(path) if each.topology_key is not None), None)
     best = None if pinned is None else domain_closest_to_fitting(pinned)
@@ -201,7 +202,7 @@ def _build_root_cause(
     )
 
 
-def _with_gpus_as_shortage(
+def with_gpus_as_shortage(
     state: State, group: GroupFinding, shapes: Sequence[ShapeFinding], now: int
 ) -> GroupFinding:
     """Name the GPUs for each topology domain that lacks them too. The attempt has named any one resource."""
@@ -218,7 +219,11 @@ def _with_gpus_as_shortage(
             int(each.asked) // requested(each.resource) if each.resource and requested(each.resource) else 0
         )
         free, fitting = room.get(each.domain, (0, pods))
-        return replace(each, resource=gpu, asked=pods * requested(gpu), free=free) if fitting < pods else each
+        if fitting >= pods:
+            return each
+        return replace(
+            each, reason=insufficient_text(gpu), resource=gpu, asked=pods * requested(gpu), free=free
+        )
 
     return replace(group, placements=tuple(map(with_gpus, group.placements)))
 

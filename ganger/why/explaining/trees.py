@@ -16,6 +16,7 @@ from ganger.why.explaining.causes import (
     cause_of_gating,
     cause_of_refusal,
     describe_gated_group,
+    with_gpus_as_shortage,
 )
 from ganger.why.explaining.members_that_differ import cause_of_broken_tree_rule
 from ganger.why.explaining.misfits.why_none_fits import describe_main_reason
@@ -41,7 +42,7 @@ def with_group_tree_and_cause(question: Question, analysis: Analysis, group: Gro
     cause = cause_of_refusal(question.state, findings, group, question.now) or _cause_of_attempt_error(
         question, analysis
     )
-    return replace(analysis, cause=cause, placements=_refused_topology_domains(findings, group))
+    return replace(analysis, cause=cause, placements=_refused_topology_domains(question, findings, group))
 
 
 def _cause_of_attempt_error(question: Question, analysis: Analysis) -> RootCause | None:
@@ -54,7 +55,9 @@ def _cause_of_attempt_error(question: Question, analysis: Analysis) -> RootCause
     return None if fault is None else cause_of_broken_tree_rule(question.state, entity, TreeRule(fault))
 
 
-def _refused_topology_domains(findings: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
+def _refused_topology_domains(
+    question: Question, findings: FindingsByGroup, group: Group
+) -> tuple[Placement, ...]:
     """The domains in which `group`, and the groups above and below it, did not fit."""
     finding = findings.groups.get(group.subject)
     if finding is None:
@@ -65,7 +68,9 @@ def _refused_topology_domains(findings: FindingsByGroup, group: Group) -> tuple[
         for each in findings.groups.values()
         if each.placements
         and (each.group in lineage or any(above.group == finding.group for above in findings.ancestors(each)))
-        for placement in results_per_tried_domain(each)
+        for placement in results_per_tried_domain(
+            with_gpus_as_shortage(question.state, each, findings.shapes.get(each.group, ()), question.now)
+        )
     )
 
 

@@ -27,9 +27,8 @@ def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budge
         if (after := case.after_edits(remedy.edits)) is None:
             return replace(remedy, then_waits=False)
         left = remaining_findings(after, findings, case)
-        remedy = _unprove_if_needs_recovery(
-            _with_kueue_victims(with_test_result(remedy, left), case, after), case, after
-        )
+        remedy = _with_kueue_victims(with_test_result(remedy, left), case, after)
+        remedy = _unprove_if_needs_recovery(_with_scheduler_victims(remedy, after, left), case, after)
         only_lacks_room = all(each.is_contention for each in left if each.needs_change)
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == Fix.WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
@@ -127,6 +126,18 @@ def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remed
     return remedy
 
 
+def _with_scheduler_victims(remedy: Remedy, after: Case, left: Sequence[Finding]) -> Remedy:
+    """Return the remedy with the Pods that the scheduler preempts once the job has passed its queue."""
+    preempts = any(each.code == Code.SCHEDULING_ROOM_BY_PREEMPTION for each in left)
+    if remedy.evicts or not (preempts and remedy.proved):
+        return remedy
+    from ganger.why.remedies.job_remedies import with_victims_clause
+
+    plan = plan_job_with_all_pods(after)
+    victims = () if plan.entity is None else plan.trial.decide(plan.entity).attempt.victims
+    return with_victims_clause(after, replace(remedy, evicts=tuple(victims)))
+
+
 def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
     """Return the remedy with the jobs that Kueue would then preempt, for this job or for others."""
     if (queued := queued_workload(after)) is None:
@@ -144,4 +155,6 @@ def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
     from ganger.why.remedies.job_remedies import with_victims_clause
 
     pods = tuple(pod.key for key in keys for pod in queued.queues.pods_of(key))
-    return with_victims_clause(after, replace(remedy, evicts=pods), list(map(queued.job_of, keys)))
+    return with_victims_clause(
+        after, replace(remedy, evicts=pods, suspends=True), list(map(queued.job_of, keys))
+    )

@@ -114,14 +114,15 @@ class _RemedyTests:
         self._needs_repair = _needs_repair(case, findings)
 
     def run(self) -> RemedyResults:
+        proposed = self._with_wait_remedy()
         findings = [
             _without_useless_remedies(
                 replace(each, remedies=tuple(map(self._verify_if_needed, each.remedies)))
             )
-            for each in self._with_wait_remedy()
+            for each in proposed
         ]
         with self._skip_search_on_failure("more quota with more nodes"):
-            findings = self._with_quota_and_nodes_remedy(findings)
+            findings = self._with_quota_and_nodes_remedy(findings, proposed)
         index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
         if index is not None and not self._waits_for_stuck_member() and not _has_outdated_pods(findings):
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
@@ -201,7 +202,7 @@ class _RemedyTests:
         is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 
-    def _with_quota_and_nodes_remedy(self, findings: list[Finding]) -> list[Finding]:
+    def _with_quota_and_nodes_remedy(self, findings: list[Finding], proposed: list[Finding]) -> list[Finding]:
         """Add a remedy of more quota plus more nodes if no quota increase is enough by itself.
 
         An increase whose test ran out of budget does not count as enough.
@@ -214,7 +215,7 @@ class _RemedyTests:
             return findings
         from ganger.why.remedies.across_stages import quota_and_nodes_remedy
 
-        whole = quota_and_nodes_remedy(self._case, findings, self._budget)
+        whole = quota_and_nodes_remedy(self._case, proposed, self._budget)
         if whole is None:
             return findings
         return [

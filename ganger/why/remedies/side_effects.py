@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
@@ -71,9 +71,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
 
 def _is_final(case: Case, remedy: Remedy, job: Ref, pods: Sequence[Pod]) -> bool:
     """Whether a scheduler's preemption ends `job` for good. Kueue suspends its victims instead."""
-    is_by_scheduler = Fix.RAISE_PRIORITY in remedy.kind.split("+") or queued_workload(case) is None
     evicted = sum(pod.key in remedy.evicts for pod in pods)
-    if not (is_by_scheduler and evicted and case.state.observed is not None):
+    if remedy.suspends or not evicted or case.state.observed is None:
         return False
     parts = case.for_other_job(job).job.parts
     return not parts or bool(parts[0].facts and parts[0].facts.fails_by_eviction_of(evicted))

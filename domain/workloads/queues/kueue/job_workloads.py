@@ -179,16 +179,22 @@ def _workload_priority(
 ) -> int:
     """Return the value of the WorkloadPriorityClass, else of the Pods' or the default PriorityClass."""
     reading, named = kueue_reading(state), _label_value(top, PRIORITY_LABEL)
-    if stored is not None and named in ("", stored.priority_class):
-        return stored.workload.priority
-    if named:
-        if named not in reading.priorities:
-            stops.append(reading.missing_object_stop("WorkloadPriorityClass", named))
-        return reading.priorities.get(named, 0)
     specs = (
         ManifestSection(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ())
     )
     name = next(filter(None, (spec.text("priorityClassName") for spec in specs)), None)
+    if stored is not None:
+        of_pods = {
+            None,
+            stored.priority_class,
+            *(each.get("priorityClassName") for each in stored.specs.values()),
+        }
+        if named == stored.priority_class if named else name in of_pods:
+            return stored.workload.priority
+    if named:
+        if named not in reading.priorities:
+            stops.append(reading.missing_object_stop("WorkloadPriorityClass", named))
+        return reading.priorities.get(named, 0)
     name = name or default_priority_class_name(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     if name and found is None:

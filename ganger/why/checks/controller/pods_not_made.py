@@ -8,8 +8,12 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
+from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.read_kinds.events import is_eviction_event
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
@@ -40,6 +44,7 @@ from ganger.why.checks.common.program_logs import (
     remedy_prefix_unless_stalled,
     time_without_progress_us,
 )
+from ganger.why.checks.controller.ended import pods_with_events
 
 
 class PodsNotCreatedCheck(Check):
@@ -161,6 +166,16 @@ def _normal_delay_reasons(case: Case) -> Iterator[str]:
             yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
         yield f"{count_noun(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
+    if any(isinstance(part.reader, BatchJobReader) for part in job.parts):
+        evicted = {
+            uid
+            for _, uid in pods_with_events(case)
+            for said in case.kube_events_about(uid)
+            if is_eviction_event(said.reason, said.message) and case.now - said.last <= LONGEST_JOB_BACKOFF_US
+        }
+        if evicted:
+            lost = f"{count_noun(len(evicted), 'Pod')} {by_count(len(evicted), 'was', 'were')} evicted"
+            yield f"{lost}; job-controller then waits for up to {format_duration(LONGEST_JOB_BACKOFF_US)}"
 
 
 def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:

@@ -383,7 +383,7 @@ def _no_preemption_clause(
                 f"by fair sharing, the share of ClusterQueue {protected.cluster_queue} protects its jobs",
             )
         case "notEnough":
-            return ("to preempt all that it may would not free enough",)
+            return ("the jobs that it may preempt do not free enough",)
         case _:
             return ()
 
