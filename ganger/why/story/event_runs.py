@@ -8,7 +8,7 @@ a Pod never join a run of the Pod that it replaces, unless they repeat a result 
 
 import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -74,7 +74,8 @@ class EventRun:
     `settled` is the position of the run's last event within its first batch. `found` has a scheduling
     attempt's findings. `change` describes what happened to a read-only object. `objects` has each payload's
     subject, and how many objects have had that name so far. `spared` has the Pods whose eviction was
-    cancelled. `new_minimum` is set if the events set or change the PodGroup's minCount.
+    cancelled. `new_minimum` is set if the events set or change the PodGroup's minCount. `is_of_others`
+    marks a change elsewhere in the subject's tree, which matters only if it changes the cause of a wait.
     """
 
     first: StoredEvent
@@ -84,6 +85,7 @@ class EventRun:
     found: ev.GroupAttempted | None
     change: ObservedChange | None
     is_of_subject: bool
+    is_of_others: bool = False
     new_minimum: int | None = None
     payloads: list[ev.Payload] = field(default_factory=list)
     objects: list[tuple[str, int]] = field(default_factory=list)
@@ -94,7 +96,7 @@ class EventRun:
         self.last = stored
         self.payloads.append(payload)
         self.objects.append(about)
-        self.pod_changes += _pod_state_changes(payload, stored)
+        self.pod_changes += () if self.is_of_others else pod_state_changes(payload, stored)
 
     def merged_with(self, others: Sequence["EventRun"]) -> "EventRun":
         every = [self, *others]
@@ -174,7 +176,7 @@ class EventRun:
     def deletes_or_ends_objects(self) -> bool:
         first = self.payloads[0]
         is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
-        return (
+        return not self.is_of_others and (
             is_marked
             or event_ends_pod(first)
             or isinstance(first, ev.Deleted)
@@ -190,6 +192,8 @@ class EventRun:
     def similarity_key(self) -> Hashable:
         """Return a key that is equal for runs that differ only in numbers and names, but not groups."""
         first = self.payloads[0]
+        if self.is_of_others:
+            return self.first.type
         if self.lifecycle_change is not None and self.lifecycle_change is not LifecycleChange.ENDED:
             return self.first.type, self.lifecycle_change
         if self.change is None and not self.is_blocking_event:
@@ -285,7 +289,9 @@ class EventRun:
         )
 
 
-def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[EventRun]:
+def group_into_runs(
+    cluster: Cluster, events: Iterable[StoredEvent], subject: str, of_others: Container[StoredEvent] = ()
+) -> list[EventRun]:
     """Group an object's events into runs of similar events, ordered by their first event."""
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
     changes, is_observed = ObservedChangeDescriber(subject, cluster), cluster.state.observed is not None
@@ -313,7 +319,12 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             in_row.get(source),
             (stored.type, result, generations.generation_of(payload), about == own),
         )
-        if earlier is not None and earlier[0] == result:
+        if stored in of_others:
+            run = EventRun(
+                stored, stored, batch, stored.position, None, None, is_of_subject=False, is_of_others=True
+            )
+            runs.append(run)
+        elif earlier is not None and earlier[0] == result:
             run = earlier[1]
         elif earlier is None and alike in in_batch and (change is None or source is not None):
             run = in_batch[alike]
@@ -323,12 +334,8 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
             )
             runs.append(run)
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
-        run.add(stored, payload, one := (about, created[about]))
-        if isinstance(payload, ev.PodEvicted):
-            evicted_in[one] = run
-            run.spared.discard(one)
-        elif isinstance(payload, ev.PodUpdated) and payload.spared and one in evicted_in:
-            evicted_in.pop(one).spared.add(one)
+        run.add(stored, payload, (about, created[about]))
+        _track_cancelled_eviction(run, evicted_in)
         if batch == run.batch:
             run.settled = stored.position
         if source is None:
@@ -336,6 +343,15 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
         else:
             in_row[source] = result, run
     return _mark_min_count_changes(runs)
+
+
+def _track_cancelled_eviction(run: EventRun, evicted_in: dict[tuple[str, int], EventRun]) -> None:
+    payload, pod = run.payloads[-1], run.objects[-1]
+    if isinstance(payload, ev.PodEvicted):
+        evicted_in[pod] = run
+        run.spared.discard(pod)
+    elif isinstance(payload, ev.PodUpdated) and payload.spared and pod in evicted_in:
+        evicted_in.pop(pod).spared.add(pod)
 
 
 def _mark_min_count_changes(runs: list[EventRun]) -> list[EventRun]:
@@ -363,7 +379,7 @@ def _main_subject_of(payload: ev.Payload) -> str:
     return next((each for each in subjects if each.startswith("Pod/")), subjects[0])
 
 
-def _pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
+def pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
     stage: str | None
     match payload:
         case ev.PodAdded() | ev.PodUpdated() if (phase := pod_phase_in(payload)) in TERMINAL_PHASES:

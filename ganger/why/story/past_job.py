@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, find_kind
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -17,6 +17,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.worker.object_views import record_of
@@ -51,7 +52,7 @@ class PastJob:
             return [], []
         if events[0].position not in self._steps:
             self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
-            runs = group_into_runs(excerpt.cluster, events, excerpt.ref.subject)
+            runs = self._runs_of(life, events[0].position)
             if find_kind(kind) is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
                 is_cut = (
                     excerpt.last_position == events[-1].position
@@ -62,6 +63,15 @@ class PastJob:
                 steps = [StoryStep(None, [run]) for run in runs]
             self._steps[events[0].position] = runs, steps
         return self._steps[events[0].position]
+
+    def _runs_of(self, life: ObjectLife, first: int) -> list[EventRun]:
+        excerpt, events, others = self.excerpt, life.events, set[StoredEvent]()
+        if (root := root_above(excerpt, events)) is not None:
+            if root.kind == COMPOSITE_POD_GROUP.name:
+                others = set(lasting_changes_of_tree(excerpt, root)).difference(events)
+            events = sorted([*without_attempts_for_others(events), *others])
+        asked = (each for each in events if each.position >= first)
+        return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, others)
 
     def case_at(self, position: int) -> Case | None:
         """Return the job's Case at a log position; None if pruned or absent. Valid until the next call.

@@ -97,7 +97,8 @@ def build_steps(
     for run, following in zip_longest(runs, runs[1:]):
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
-        maker.add_run(run, is_late=end is not None and run.first.position > end.position)
+        if not run.is_of_others:
+            maker.add_run(run, is_late=end is not None and run.first.position > end.position)
         has_ended |= run.first == end
         if not has_ended and (following is not None or not is_cut):
             maker.record_unrefused_wait(run, following)
@@ -156,8 +157,8 @@ class _StepMaker:
         cause = self._causes.cause_of(run) if is_blocked else None
         if cause is not None or (run.is_scheduler_or_queue_refusal and not is_late):
             self._add_rejection(run, cause)
-        elif steps and steps[-1].stage is None and steps[-1].key == run.similarity_key:
-            steps[-1].runs.append(run)
+        elif (continued := _step_continued_by(steps, run)) is not None:
+            continued.runs.append(run)
         else:
             steps.append(StoryStep(run.similarity_key, [run], is_late=is_late))
 
@@ -223,6 +224,27 @@ _CAN_WANT_PODS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded, ev.ObjectO
 _CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated, ev.Deleted)
 _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING_MISSING_GROUP)
 """The events after which a refused gang may not be tried any more, and the causes for that."""
+
+
+def _step_continued_by(steps: Sequence[StoryStep], run: EventRun) -> StoryStep | None:
+    """Return the last step if `run` is like it. Groups and Pods that are created in turn are no rounds."""
+    for step in reversed(steps):
+        if (
+            step.stage is None
+            and step.key == run.similarity_key
+            and (step is steps[-1] or not step.unrefused)
+        ):
+            return step
+        if (
+            step.unrefused
+            or not all(
+                isinstance(each.payloads[0], ev.Added | ev.PodAdded) and not each.is_of_subject
+                for each in (step.runs[0], run)
+            )
+            or run.first.at - step.runs[-1].last.at >= PAUSE_US
+        ):
+            break
+    return None
 
 
 def _is_effect_of_previous_step(before: StoryStep, run: EventRun) -> bool:

@@ -42,7 +42,8 @@ def build_story_page(
         return sorted(positions, reverse=newest_first)
 
     for life in excerpt.object_lifetimes[:: -1 if newest_first else 1]:
-        first, last = life.events[0].position, life.events[-1].position
+        first = life.events[0].position
+        last = life.events[-1].position if life.deletion else excerpt.last_position
         beyond = [] if limit is None else page_positions()[limit : limit + 1]
         is_off_page = any(last < each if newest_first else first > each for each in beyond)
         if last > after and (before is None or first < before) and not is_off_page:

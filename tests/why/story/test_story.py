@@ -320,3 +320,43 @@ def _time_on_nodes(own, now):
             on_nodes.discard(event.payload.key)
         total += (until - event.at) * bool(on_nodes)
     return total
+
+
+def waits_of(world, subject):
+    return [fact for each in world.story(subject).items for fact in each.facts if "waited" in fact]
+
+
+@pytest.mark.parametrize("subject", ["PodGroup/default/z", "Pod/default/z-0"])
+def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, subject):
+    x, y, z = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xyz")
+    world.apply(node("n", cpu="3"), composite("top", 3), *x[:2], *y[:2], *z, wait=60)
+    world.apply(x[2], wait=120)
+    world.apply(y[2], wait=30)
+    world.delete(POD, "x-1", wait=40)
+    assert waits_of(world, subject) == waits_of(world, "CompositePodGroup/default/top")
+    *_, before, last = world.story(subject).items
+    excerpt = Excerpt(world.cluster, Ref.parse(subject))
+    assert build_story_page(excerpt, after=before.position).items == (last,)
+
+
+def test_a_group_neither_starts_nor_waits_by_an_attempt_for_its_sibling(world):
+    small, large = (
+        group_with_pods(name, 1, [cpus], parent="top") for name, cpus in (("small", 2), ("large", 9))
+    )
+    world.apply(node("n", cpu="1"), composite("top", 1), *small, *large, wait=60)
+    world.apply(node("m", cpu="2"), wait=60)
+    assert world.texts("PodGroup/default/small")[-1] == "Pod small-0 bound to m"
+    for subject in ("PodGroup/default/large", "Pod/default/large-0"):
+        assert "it started" not in " ".join(world.texts(subject))
+
+
+def test_a_tree_that_is_created_object_by_object_has_no_rounds(world):
+    world.apply(node("n"), composite("top", 4))
+    for name in "xyz":
+        for each in group_with_pods(name, 1, [1], parent="top"):
+            world.apply(each)
+    world.wait(60)
+    assert world.texts("CompositePodGroup/default/top")[2:] == [
+        "3 PodGroups were created",
+        "3 Pods were created; has waited at least 1m: it has too few groups",
+    ]
