@@ -25,9 +25,10 @@ from ganger.domain.workloads.validation.manifest_faults import is_built_in_kind
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.resource_quota import QuotaExceededCheck
 from ganger.why.checks.creation.template_check import Objection, creation_refused_finding, resubmit_remedy
+from ganger.why.checks.runner import findings_of
 
 _KUEUE: Final = "kueue.x-k8s.io/"
-_PLACING_FIELDS: Final = ("affinity", "nodeSelector", "schedulerName", "schedulingGates")
+_PLACING_FIELDS: Final = ("affinity", "nodeSelector", "resourceClaims", "schedulerName", "schedulingGates")
 _FIELDS_BY_REFUSAL: Final = {
     Code.CREATION_PRIORITY_CLASS_MISSING: ("priorityClassName", "priority", "preemptionPolicy"),
     Code.CREATION_RUNTIME_CLASS_MISSING: ("runtimeClassName",),
@@ -48,6 +49,7 @@ class AdmittedPods(NamedTuple):
     """A job's roles with the templates that came back, and what the dry run adds to the job's answer.
 
     `is_changed` means that a webhook changes what the Pods request, or where they may run.
+    `open_findings` name what ganger cannot evaluate in the Pods that came back.
     """
 
     roles: Sequence[PodRole]
@@ -55,6 +57,7 @@ class AdmittedPods(NamedTuple):
     doubt: str = ""
     notes: tuple[str, ...] = ()
     is_changed: bool = False
+    open_findings: Sequence[Finding] = ()
 
 
 def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole]) -> AdmittedPods:
@@ -79,8 +82,11 @@ def admit_pods_in_dry_run(server: PodDryRun, case: Case, roles: Sequence[PodRole
             return AdmittedPods(roles, [_refusal_finding(case, role, pods, refusal)])
         else:
             doubts.append(f"the dry run of {pods} gave no verdict: {answer.message}")
-    over_quota = _exceeded_quota_findings(case, admitted) if is_changed else ()
-    return AdmittedPods(admitted, over_quota, next(iter(doubts), ""), tuple(notes), is_changed)
+    found = findings_of(_with_roles(case, admitted)) if is_changed else ()
+    # One Pod with a webhook's sidecar may pass a ResourceQuota where all do not.
+    over_quota = [each for each in found if each.needs_change and each.code in QuotaExceededCheck.codes]
+    unknown = [each for each in found if each.leaves_placement_open]
+    return AdmittedPods(admitted, over_quota, next(iter(doubts), ""), tuple(notes), is_changed, unknown)
 
 
 def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -> Manifest | ServerRefusal:
@@ -128,7 +134,8 @@ def _template_from(returned: Manifest, role: PodRole) -> Manifest:
         for part in ("labels", "annotations")
     }
     spec = deepcopy(returned["spec"])
-    if gates := [each for each in spec.pop("schedulingGates", ()) if not each["name"].startswith(_KUEUE)]:
+    own, gates = (role.template or {})["spec"].get("schedulingGates") or (), spec.pop("schedulingGates", ())
+    if gates := [each for each in gates if each in own or not each["name"].startswith(_KUEUE)]:
         spec["schedulingGates"] = gates
     _remove_merged_label_keys([spec.get("affinity"), spec.get("topologySpreadConstraints")])
     return {"metadata": metadata, "spec": spec}
@@ -202,11 +209,6 @@ class _CaseWithRoles(Case):
         return view_of(self.state, self.manifests_at, self.ref, self.makers)._replace(missing=self.roles)
 
 
-def _exceeded_quota_findings(case: Case, roles: Sequence[PodRole]) -> list[Finding]:
-    """Check the ResourceQuotas again: one Pod with a webhook's sidecar may pass where all do not."""
+def _with_roles(case: Case, roles: Sequence[PodRole]) -> Case:
     own = {each.name: getattr(case, each.name) for each in dataclasses.fields(Case) if each.init}
-    return [
-        each
-        for each in QuotaExceededCheck().run(_CaseWithRoles(**own, roles=tuple(roles)))
-        if each.needs_change
-    ]
+    return _CaseWithRoles(**own, roles=tuple(roles))

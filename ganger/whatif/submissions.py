@@ -233,6 +233,7 @@ def submit_job(
     admitted = admit_pods_in_dry_run(server, case, roles) if server and written else AdmittedPods(roles)
     if admitted.refusals:
         return Submission(ref, admitted.refusals, needed, "", assumed=assumed, dry_run=admitted)
+    findings += (each for each in admitted.open_findings if each not in findings)
     created = simulate_job_controller(
         case, written, admitted.roles, needed, queue.placings if queue else None
     )

@@ -22,6 +22,8 @@ from ganger.domain.workloads.controllers.unlisted_capacity import (
     unlimited_resource_edits,
 )
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
+from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -55,9 +57,17 @@ def unchecked_job_clauses(
     yield from unchecked_queue_clauses(
         with_pods, {**stored, **(written or {})}, queue_name_of(stored), is_queued=is_queued
     )
+    for role in () if is_queued or queue_name_of(stored) else case.job.missing:
+        for gate in ManifestSection(role.template or {}).at("spec").items_of("schedulingGates"):
+            if gate.text("name").startswith(Kueue.gate):
+                yield f"its Pods have the scheduling gate {gate.text('name')}, but it names no queue"
+    if top.facts is not None and top.problem:
+        yield top.problem
     if top.facts is not None and top.facts.manager:
         yield f"{top.facts.manager} manages it, so its usual controller creates no Pods"
     yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
+    if written and top.reader and top.facts:
+        yield from top.reader.possible_mistakes(written)
 
 
 def unchecked_queue_clauses(

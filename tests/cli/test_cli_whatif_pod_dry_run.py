@@ -23,6 +23,7 @@ OF_PODS = [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], 
 SIDECAR = {"name": "proxy", "image": "registry.example/proxy", "resources": {"requests": {"cpu": "2"}}}
 PATCHES = {
     "pool": [{"op": "add", "path": "/spec/nodeSelector", "value": {"pool": "research"}}],
+    "scheduler": [{"op": "add", "path": "/spec/schedulerName", "value": "absent"}],
     "tolerate": [{"op": "add", "path": "/spec/tolerations/-", "value": {"operator": "Exists"}}],
     "sidecar": [{"op": "add", "path": "/spec/containers/-", "value": SIDECAR}],
     "queue": [
@@ -151,6 +152,12 @@ CASES = {
     "a policy": ([job(image="app")], 1, "images must come from registry.example"),
     "a webhook's 401": ([job("login")], 1, "the image is not signed"),
     "a selector": ([job("pool")], 1, "changes the nodeSelector of its Pods"),
+    "a scheduler that may not run": ([job("scheduler")], 2, "schedulerName is absent"),
+    "Kueue's gate without a queue": (
+        [job(schedulingGates=PATCHES["queue"][0]["value"])],
+        2,
+        "names no queue",
+    ),
     "too large": ([job(size=12)], 1, "would not start"),
     "a toleration makes room": ([job("tolerate", size=12)], 0, "12 Pods"),
     "sidecars take room": ([job("sidecar", size=3)], 1, "changes the requests of its Pods"),

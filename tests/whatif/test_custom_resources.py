@@ -169,7 +169,7 @@ def test_misspelled_field_makes_start_unknown_and_suggests_right_name(submit, jo
 
 
 def with_minimum(kind, least):
-    role = {"replicas": 2, "template": template_of(1)}
+    role = {"replicas": 2, "template": with_container(name="pytorch")}
     if kind == "AppWrapper":
         return job_of(kind, components=[{"template": with_minimum("PyTorchJob", least)}])
     if kind == "PyTorchJob":

@@ -1,12 +1,14 @@
 """`whatif` says "would start" only for what it has checked."""
 
 from copy import deepcopy
+from decimal import Decimal
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.testing.manifests import node, pod
 from support.commands.cli_world import Ganger
 from support.objects.sample_jobs import OWN_KIND, SAMPLES, template_of
@@ -70,6 +72,7 @@ def test_job_with_an_unknown_field_anywhere_is_never_said_to_start(kind, value):
     ("part", "key", "starts"),
     [
         ("annotations", "gpu-memory", None),
+        ("annotations", "nvidia.com/mig-1g.5gb", None),
         ("annotations", "nvidia.com/use-gputype", None),
         ("annotations", "yunikorn.apache.org/task-groups", None),
         ("labels", "ray.io/gang-scheduling-enabled", None),
@@ -128,6 +131,62 @@ def test_job_for_another_controller_is_no_start():
     (job,) = written_with("Job.batch")
     job["spec"]["managedBy"] = "example.com/other"
     assert "example.com/other manages it" in whatif_submit(CLUSTER, [job]).not_judged
+
+
+OTHER = {"managedBy": "example.com/other"}
+DISK = {"volumes": [{"name": "data", "cinder": {"volumeID": "a"}}]}
+STEPS = {"sparkConf": {"spark.kubernetes.executor.pod.featureSteps": "com.example.Step"}}
+
+
+@pytest.mark.parametrize(
+    ("kind", "beside", "fields", "said"),
+    [
+        ("JobSet.jobset.x-k8s.io", "kind", {"apiVersion": "jobset.x-k8s.io/v9"}, "its version v9 is unknown"),
+        ("JobSet.jobset.x-k8s.io", "parallelism", OTHER, "template.spec.managedBy"),
+        ("TrainJob.trainer.kubeflow.org", "replicatedJobs", OTHER, "managedBy of its ClusterTrainingRuntime"),
+        ("CronJob.batch", "parallelism", OTHER, "jobTemplate.spec.managedBy"),
+        ("CronJob.batch", "parallelism", {"suspend": True}, "jobTemplate.spec.suspend"),
+        ("RayService.ray.io", "headGroupSpec", OTHER, "rayClusterConfig.managedBy"),
+        ("RayJob.ray.io", "headGroupSpec", OTHER, "rayClusterSpec.managedBy"),
+        ("RayJob.ray.io", "headGroupSpec", {"suspend": True}, "rayClusterSpec.suspend"),
+        ("RayJob.ray.io", "rayClusterSpec", {"entrypointNumGpus": 64}, "spec.entrypointNumGpus"),
+        ("Job.batch.volcano.sh", "tasks", {"plugins": {"rack": [], "ssh": []}}, "spec.plugins.rack"),
+        ("SparkApplication.sparkoperator.k8s.io", "driver", STEPS, "featureSteps in its sparkConf"),
+        ("PyTorchJob.kubeflow.org", "image", {"name": "main"}, "demands a container called pytorch"),
+        (
+            "PyTorchJob.kubeflow.org",
+            "pytorchReplicaSpecs",
+            {"elasticPolicy": {"minReplicas": 3}},
+            "is 3, but",
+        ),
+        (OWN_KIND, "containers", DISK, "volumes[0].cinder"),
+        (OWN_KIND, "replicaSpecs", template_of(9)["spec"], "spec.containers, which no role"),
+    ],
+)
+def test_setting_that_can_stop_a_job_whose_pods_fit_is_doubted(kind, beside, fields, said):
+    written = written_with(kind)
+    next(each for _, each in objects_in(written) if beside in each).update(fields)
+    job = whatif_submit(CLUSTER, written)
+    assert (job.starts, said in job.not_judged) == (None, True), job
+
+
+def test_master_and_workers_share_the_minimum_of_an_elastic_job():
+    (job,) = written_with("PyTorchJob.kubeflow.org")
+    roles = job["spec"]["pytorchReplicaSpecs"]
+    roles["Master"], job["spec"]["elasticPolicy"] = roles["Worker"] | {"replicas": 1}, {"minReplicas": 3}
+    assert whatif_submit(CLUSTER, [job]).starts
+
+
+def test_workers_that_avoid_the_group_of_their_ray_head_need_another_node():
+    apart = near("podAntiAffinity", labelSelector={"matchLabels": {"ray.io/group": "headgroup"}})
+    assert (
+        whatif_submit([CLUSTER[0], CLUSTER[-1]], written_with("RayCluster.ray.io", **apart)).starts is False
+    )
+
+
+def test_fraction_in_place_of_a_count_is_quoted_as_written():
+    with pytest.raises(ValueError, match=r"cores: Invalid value: 0\.1: must"):
+        ManifestSection({"cores": Decimal("0.1")}).number("cores", 1)
 
 
 OF_OWN_KIND = "rl30.yaml --from cluster.yaml --kinds"

@@ -190,9 +190,8 @@ SPECS: Final[Mapping[str, Fields]] = {
     "TrainingRuntime.trainer.kubeflow.org": _RUNTIME,
     "RayCluster.ray.io": _RAY_CLUSTER,
     "RayJob.ray.io": fields(
-        "backoffLimit deletionStrategy entrypoint entrypointNumCpus entrypointNumGpus entrypointResources "
-        "jobId metadata preRunningDeadlineSeconds runtimeEnvYAML shutdownAfterJobFinishes submitterConfig "
-        "ttlSecondsAfterFinished",
+        "backoffLimit deletionStrategy entrypoint entrypointNumCpus jobId metadata preRunningDeadlineSeconds "
+        "runtimeEnvYAML shutdownAfterJobFinishes submitterConfig ttlSecondsAfterFinished",
         rayClusterSpec=_RAY_CLUSTER,
     ),
     "RayService.ray.io": fields(

@@ -117,7 +117,8 @@ class ManifestSection(NamedTuple):
 
     def invalid_value_error(self, name: str, rule: str) -> ValueError:
         value = self.fields[name]
-        shown = "" if isinstance(value, dict | list) else f"{value!r:.60}: "
+        text = repr(value) if isinstance(value, str) else value
+        shown = "" if isinstance(value, dict | list) else f"{text!s:.60}: "
         return ValueError(f"{format_path((*self.path, name))}: Invalid value: {shown}{rule}")
 
     def _typed_field(self, name: str, expected: type[_T]) -> _T | None:

@@ -327,6 +327,10 @@ class JobReader(ABC):
             return None
         return OPERATORS.get(self.controller) or OperatorSignature(re.escape(self.controller))
 
+    def possible_mistakes(self, manifest: Mapping[str, Any]) -> Iterable[str]:
+        """Return a clause for each rule of the operator that a job, as its user wrote it, seems to break."""
+        return ()
+
     def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
         """Return the errors with which Kueue's webhook would reject the job. `queue` may be empty."""
         return ()

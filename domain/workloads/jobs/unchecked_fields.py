@@ -31,6 +31,7 @@ _MAX_DEPTH: Final = 32
 _ENVELOPE: Final = fields(f"apiVersion kind status {SUMMARY}", metadata=harmless_fields.METADATA)
 _REQUESTING_KEY: Final = re.compile(
     r"^gpu-|(?:nvidia\.com|amd\.com|volcano\.sh|kai\.scheduler|run\.ai|hami\.io|koordinator\.sh)/.*gpu"
+    r"|^nvidia\.com/mig-[0-9]"
     r"|gang(?!er)|(?:pod|task)-?group|group-(?:template-)?name|min-?(?:member|available)|scheduler-name"
     r"|(?:numa|task)-topology|/segment-(?:size|topology-required)|prebuilt-workload|allowed-resource-flavors",
     re.IGNORECASE,
@@ -48,7 +49,7 @@ def with_unchecked_fields(declared: ReadKind, *paths: str, is_of_user: bool = Fa
     """Extend a kind's declaration to record the paths of the fields that ganger does not evaluate.
 
     `paths` are such fields too, even if they are stored. A user's JobKind lists no harmless fields. So of
-    its undeclared fields, only Pod templates count.
+    its undeclared fields outside a Pod's spec, only Pod templates count.
     """
     steps = {path.removeprefix("."): split_path(path) for path in paths}
     kept = {**declared.kept, UNCHECKED: FieldContent.TEXT}
@@ -93,12 +94,14 @@ def _unknown_paths(value: Any, read: _Tree, known: _Tree, path: FieldPath, is_of
         known = harmless_fields.POD_TEMPLATE
     elif isinstance(read, FieldContent) and known is None:
         return
+    is_of_user = is_of_user and known is not harmless_fields.POD_TEMPLATE["spec"]
+    unset = (None, "") if path[-1:] == ("plugins",) else (None, "", [])  # `[]` enables a plugin of Volcano
     for name in sorted(value):
         inner, of_read, of_known = value[name], _subtree(read, name), _subtree(known, name)
         if of_known is FieldContent.LABELS and isinstance(inner, dict):
             keys = (key for key in sorted(inner) if _requests_gpus_or_gang(key, is_label=name == "labels"))
             yield from (f"{format_path((*path, name))}[{key}]" for key in keys)
-        elif isinstance(of_known, FieldContent) or inner in (None, "", []):
+        elif isinstance(of_known, FieldContent) or inner in unset:
             continue
         elif of_read is not None or of_known is not None:
             yield from _unknown_paths(inner, of_read, of_known, (*path, name), is_of_user)
@@ -124,6 +127,8 @@ def _requests_gpus_or_gang(key: str, *, is_label: bool) -> bool:
 def _pod_template_paths(value: Any, path: FieldPath) -> Iterator[FieldPath]:
     if isinstance(value, dict) and isinstance(value.get("containers"), list) and value["containers"]:
         yield path[:-1] if path[-1] == "spec" else path
+    elif path[-1] == "containers" and isinstance(value, list) and value:  # beside fields that are read
+        yield path
     elif isinstance(value, dict | list) and len(path) < _MAX_DEPTH:
         for step, inner in sorted(value.items()) if isinstance(value, dict) else enumerate(value):
             yield from _pod_template_paths(inner, (*path, step))

@@ -81,7 +81,9 @@ def leader_worker_set(size, gpus):
 
 def replica_specs(kind, field):
     def sample(size, gpus):
-        job = new_job(kind, **{field: {"Worker": {"replicas": size, "template": template_of(gpus)}}})
+        template, framework = template_of(gpus), kind.removesuffix("Job").lower()
+        template["spec"]["containers"][0]["name"] = "tensorflow" if kind == "TFJob" else framework
+        job = new_job(kind, **{field: {"Worker": {"replicas": size, "template": template}}})
         return with_own_pods(job, size, gpus, "train-worker")
 
     return sample

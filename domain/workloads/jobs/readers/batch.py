@@ -227,6 +227,8 @@ class CronJobReader(JobReader):
         ),
         ".spec.jobTemplate.spec.scheduling.schedulingConstraints",
         ".spec.jobTemplate.spec.scheduling.resourceClaims",
+        ".spec.jobTemplate.spec.managedBy",
+        ".spec.jobTemplate.spec.suspend",
     )
     controller = "cronjob-controller"
     child_names = (("Job", r"(.+)-\d{8,}"),)  # with the minute for which it is made, counted from 1970

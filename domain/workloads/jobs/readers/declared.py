@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.wording import first_few
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_kind import (
     EACH_ITEM,
@@ -107,6 +107,7 @@ class JobKindReader(JobReader):
                     for each in found_roles
                     if each.lacks_replicas and each.declaration.replicas
                 ),
+                *_role_minimum_clauses(found_roles),
             ),
             assumed=(f"1 Pod is assumed for {guessed}, since its JobKind gives no count.",)
             if guessed
@@ -237,6 +238,18 @@ def _roles_with_unique_names(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
         else each
         for index, each in enumerate(roles)
     ]
+
+
+def _role_minimum_clauses(roles: Sequence[_FoundRole]) -> Iterator[str]:
+    """Yield a clause for each minimum above its number of Pods. Roles can share a minimum of the job."""
+    numbers = Counter[tuple[str, int]]()
+    for role in roles:
+        path = role.declaration.min_replicas
+        field = path.lstrip("$.") + ("" if path.startswith(ROOT) else f" of {role.pods.name}")
+        numbers[field, role.least or 0] += role.pods.number
+    for (field, least), number in numbers.items():
+        if least > number:
+            yield f"{field} is {least}, but it has only {count_noun(number, 'Pod')}, so it may grow or wait"
 
 
 def _gang_minimum(stated: int | None, roles: Sequence[_FoundRole]) -> int | None:

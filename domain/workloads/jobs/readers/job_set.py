@@ -36,8 +36,10 @@ FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
 PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
-GANG_OF_JOBS: Final = ".spec.replicatedJobs[*].template.spec.scheduling"
-"""This field is stored with the spec of each Job, but is not evaluated for a JobSet."""
+UNCHECKED_OF_JOBS: Final = tuple(
+    f".spec.replicatedJobs[*].template.spec.{field}" for field in ("managedBy", "scheduling")
+)
+"""These fields are stored with the spec of each Job, but are not evaluated for a JobSet."""
 
 
 class JobSetReader(JobReader):
@@ -68,7 +70,7 @@ class JobSetReader(JobReader):
             annotations=PLACEMENT,
             if_managed="ready",
         ),
-        GANG_OF_JOBS,
+        *UNCHECKED_OF_JOBS,
     )
     controller = "jobset-controller"
     name_label = JOB_SET_NAME

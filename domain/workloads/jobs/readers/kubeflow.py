@@ -5,7 +5,7 @@ resizable, since the Pods that exist retain the old size in WORLD_SIZE or TF_CON
 """
 
 import pkgutil
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -21,6 +21,14 @@ _LAUNCHER_LAST: Final = CreationOrder(
     "the launcher is created when all workers are ready", ("launcher",), "without launcherCreationPolicy"
 )
 
+_MAIN_CONTAINERS: Final = {
+    "JAXJob": "jax",
+    "PaddleJob": "paddle",
+    "PyTorchJob": "pytorch",
+    "TFJob": "tensorflow",
+    "XGBoostJob": "xgboost",
+}
+
 
 class TrainingJobReader(JobKindReader):
     """Reads a job whose Pods get a port and a rank from the training-operator."""
@@ -32,6 +40,13 @@ class TrainingJobReader(JobKindReader):
         if facts.minimum is None or is_elastic or self.declared.kind.name == "TFJob":
             return facts
         return facts._replace(minimum=max(facts.minimum, sum(role.number for role in facts.roles)))
+
+    def possible_mistakes(self, manifest: Mapping[str, Any]) -> Iterator[str]:
+        main = _MAIN_CONTAINERS[self.declared.kind.name]
+        for role in self.parse_job({**manifest, "status": {}}).roles:
+            containers = ManifestSection(role.template or {}).at("spec").items_of("containers")
+            if all(each.text("name") != main for each in containers):
+                yield f"its operator demands a container called {main}, and its Pods of {role.name} have none"
 
 
 class MPIJobReader(JobKindReader):

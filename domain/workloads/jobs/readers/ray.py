@@ -84,7 +84,8 @@ def _with_container(role: PodRole, container: Mapping[str, Any], field: str = "c
 
 def _cluster_roles(spec: ManifestSection, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
     """Return the head and the worker groups, whose replicas the operator clamps to their bounds."""
-    head = spec.at("headGroupSpec").build_pod_role("head", 1, {_NODE_TYPE: "head"}, labels)
+    of_head = {**labels, "ray.io/group": "headgroup"}
+    head = spec.at("headGroupSpec").build_pod_role("head", 1, {_NODE_TYPE: "head"}, of_head)
     if spec.path_if_true("enableInTreeAutoscaling"):
         options = spec.at("autoscalerOptions")
         own = {
@@ -227,7 +228,9 @@ class RayServiceReader(GeneralReader):
             status=fields("serviceStatus", conditions=CONDITIONS),
         )
         declared = declare_generic_job_kind("RayService", "ray.io", "v1")._replace(kept=kept)
-        super().__init__(with_unchecked_fields(declared), "kuberay-operator")
+        super().__init__(
+            with_unchecked_fields(declared, ".spec.rayClusterConfig.managedBy"), "kuberay-operator"
+        )
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Parse a RayService. Kueue's `rayClusterConfig.suspend` counts only until a RayCluster exists."""
@@ -274,6 +277,8 @@ class RayJobReader(JobReader):
                 ),
             ),
         ),
+        ".spec.rayClusterSpec.managedBy",
+        ".spec.rayClusterSpec.suspend",
     )
     controller = "kuberay-operator"
     name_label = _ORIGIN

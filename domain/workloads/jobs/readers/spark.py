@@ -58,6 +58,7 @@ _NOT_READ: Final = re.compile(
     r"|spark\.(?:driver|executor)\.(?:memoryOverheadFactor|minMemoryOverhead|pyspark\.memory|resource(?=\.(?!gpu\.).*\.amount))"
     r"|spark\.kubernetes\.(?:driver|executor)\.volumes\.persistentVolumeClaim"
     r"|spark\.kubernetes\.(?:driver|executor)\.(?:annotation|label)(?=\..*(?:gpu|gang|group))"
+    r"|spark\.kubernetes\.(?:driver|executor)\.pod\.featureSteps"
     r"|spark\.memory\.offHeap\.size"
 )
 

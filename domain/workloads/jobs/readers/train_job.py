@@ -15,9 +15,9 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.job_set import (
-    GANG_OF_JOBS,
     JOB_SET_NAME,
     PLACEMENT,
+    UNCHECKED_OF_JOBS,
     JobSetReader,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
@@ -63,7 +63,8 @@ def _declare_runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
             metadata={**_METADATA, **_LABELS}, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)
         ),
     )
-    return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), f".spec.template{GANG_OF_JOBS}")
+    unchecked = (f".spec.template{path}" for path in (".spec.managedBy", *UNCHECKED_OF_JOBS))
+    return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), *unchecked)
 
 
 _CLUSTER_RUNTIME: Final = _declare_runtime_kind("ClusterTrainingRuntime", namespaced=False)
