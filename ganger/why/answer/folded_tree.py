@@ -47,7 +47,8 @@ class FoldedGroup(NamedTuple):
             parts.append(f"{node.reason.split()[0]} with scheduling gates")
         if node.scheduled:
             parts.append(f"{node.scheduled} {'on nodes' if node.ready is UNSET else 'started'}")
-        if node.placeable is not None:
+        only_started_fit = node.ready is not UNSET and 0 < node.scheduled == node.placeable
+        if node.placeable is not None and (node.placeable or _has_quorum(node)) and not only_started_fit:
             fit = f"{node.placeable} {by_count(node.placeable, 'fits', 'fit')}"
             parts.append("not tried" if node.reason == "not tried" else fit)
         return ", ".join(parts)
@@ -61,7 +62,8 @@ class FoldedGroup(NamedTuple):
 def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup | None:
     """Fold the answer's tree. The blocking group, the one asked about and their ancestors always stand alone.
 
-    `most` limits the kinds of other groups below each group. Those that fall short are kept first.
+    `most` limits the kinds of other groups below each group. Those that fall short are kept first,
+    and one without a quorum always.
     """
     path, asked = () if answer.cause is None else answer.cause.path, answer.group or answer.object.subject
 
@@ -73,8 +75,9 @@ def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup 
         for child in node.children:
             kinds.setdefault(child.group if stands_alone(child) else _shape_of(child), []).append(child)
         others = [key for key, equal in kinds.items() if not stands_alone(equal[0])]
-        others.sort(key=lambda key: _has_enough(kinds[key][0]))
-        hidden = sum(len(kinds.pop(key)) for key in others[most:])
+        others.sort(key=lambda key: (_has_quorum(kinds[key][0]), _fits(kinds[key][0])))
+        shown = most or int(not all(_has_quorum(kinds[key][0]) for key in others))
+        hidden = sum(len(kinds.pop(key)) for key in others[shown:])
         children = tuple(fold(equal[0], depth + 1, len(equal) - 1) for equal in kinds.values())
         return FoldedGroup(
             node, depth, alike, children, hidden, node.group in path, (node.group,) == path[-1:]
@@ -83,8 +86,12 @@ def fold_tree(answer: Explanation, most: int = MAX_OTHER_GROUPS) -> FoldedGroup 
     return None if answer.tree is None else fold(answer.tree, 0, 0)
 
 
-def _has_enough(node: TreeNode) -> bool:
-    return node.scheduled + (node.created if node.placeable is None else node.placeable) >= node.min_count
+def _has_quorum(node: TreeNode) -> bool:
+    return (node.created if node.ready is UNSET else node.ready) >= node.min_count
+
+
+def _fits(node: TreeNode) -> bool:
+    return node.placeable is None or node.scheduled + node.placeable >= node.min_count
 
 
 def _shape_of(node: TreeNode) -> Hashable:

@@ -165,3 +165,22 @@ def test_a_group_of_a_started_tree_gets_its_own_cause(tmp_path):
     groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))
     told = answer_for(tmp_path, "PodGroup", "b", composite("t", 1), *groups)
     assert (told.cause.path[-1], told.findings[0].summary) == ("PodGroup/default/b", "it has too few Pods")
+
+
+def test_the_shortest_tree_keeps_another_group_that_lacks_pods(tmp_path):
+    sizes = {"a": (1, [1]), "b": (2, [1]), "c": (3, [1])}
+    groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))
+    told = answer_for(tmp_path, "CompositePodGroup", "t", composite("t", 3), *groups)
+    assert [each.name for each in fold_tree(told, most=0).children] == ["b", "c"]
+
+
+def test_a_tree_counts_as_fitting_only_members_that_were_tried(tmp_path):
+    sizes = {"a": (1, [1]), "b": (2, [1]), "c": (1, [4])}
+    groups = (each for name, size in sizes.items() for each in group_with_pods(name, *size, parent="t"))
+    told = answer_for(tmp_path, "CompositePodGroup", "t", composite("t", 1), *groups)
+    assert [each.counts_text for each in fold_tree(told).with_descendants()] == [
+        "needs 1 group, has 3, 2 with a quorum, 1 started",
+        "needs 1 Pod, has 1, 1 on nodes",
+        "needs 2 Pods, has 1",
+        "needs 1 Pod, has 1, 0 fit",
+    ]
