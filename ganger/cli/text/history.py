@@ -45,7 +45,10 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
         first, *later = item.facts
         causes = list(_cause_lines(item, set() if wide else printed, wide=wide))
         # The causes follow the fact that they explain.
-        facts = (*causes, *later) if _WAIT.match(first) or not later else (*later, *causes)
+        summary = item.findings[0].summary if item.findings else ""
+        explained = (n for n, fact in enumerate(later, 1) if fact.endswith(f": {summary}"))
+        place = 0 if _WAIT.match(first) else next(explained, len(later))
+        facts = (*later[:place], *causes, *later[place:])
         head, *rest = wrap_lines(first, width, hang=4)
         rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(head)])
         rest += (f"  {line}" for fact in facts for line in wrap_lines(fact, width - 2, hang=2))

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.cli.text.history import render_story
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.ages import format_two_units
@@ -360,3 +361,11 @@ def test_a_tree_that_is_created_object_by_object_has_no_rounds(world):
         "3 PodGroups were created",
         "3 Pods were created; has waited at least 1m: it has too few groups",
     ]
+
+
+def test_the_details_of_a_wait_stand_below_that_wait(world):
+    world.apply(node("n"), group("g", 2), member("a"), wait=600)
+    world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
+    world.apply(member("b"), wait=5)
+    text = render_story(world.story()).plain
+    assert text.index("too few Pods") < text.index("1 of 2 members exist") < text.index("waited 1m: ")
