@@ -29,6 +29,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
 from ganger.history.read_object_changes import LifecycleChange, ObservedChange, ObservedChangeDescriber
@@ -169,6 +170,8 @@ class EventRun:
                 return first.outcome == "scheduled"
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
                 return self.new_minimum is None
+            case _ if self.change is not None and self.change.said == (POD_STATUS.name, "Failed"):
+                return True  # without a reason, it repeats the Pod's phase
             case _:
                 return self.lifecycle_change in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)
 
@@ -407,6 +410,8 @@ def _source_and_result_keys(
             return ("advice", payload.entity), (payload.outcome, payload.agreement, describe_advice(payload))
         case ev.NodesHeld() | ev.PreemptionPaused() | ev.HoldPaused():
             return None, payload.entity
+        case ev.PodUpdated():
+            return None, pod_phase_in(payload) in TERMINAL_PHASES
         case ev.PodStuck():
             return None, (payload.node, payload.unreachable)
         case ev.NodeRefused():

@@ -131,7 +131,7 @@ class _StepMaker:
         self._wait: StoryStep | None = None
         self._pods: dict[str, str | None] = {}
         self._pending: set[str] = set()
-        self._has_no_pods = False
+        self._has_no_pods = self._is_job = self._was_evicted = False
         self._assumed: EventRun | None = None
 
     def add_run(self, run: EventRun, *, is_late: bool) -> None:
@@ -139,6 +139,8 @@ class _StepMaker:
         if isinstance(first, ev.PodAssumed) or run.pod_changes:
             self._assumed = run if isinstance(first, ev.PodAssumed) else None
         self._track_pod_changes(run)
+        if self._wait is not None and _is_crash_that_ends_job(self._wait, run):
+            self._wait.key, self._wait.stage, self._wait = self._wait.runs[0].similarity_key, None, None
         if self._wait is not None and (
             ending := _wait_ending_text(self._wait.stage, run, bool(self._pending))
         ):
@@ -173,7 +175,11 @@ class _StepMaker:
             return  # its Pods have run, but the log does not have them
         since = run.first if run.is_bookkeeping else run.last  # such a run can span the whole wait
         is_long = following is not None and following.first.at - since.at >= PAUSE_US
-        if not ((self._pending or self._has_no_pods) and (is_last or is_long) and self.steps):
+        waits = (self._pending or self._has_no_pods) and (is_last or is_long)
+        has_lost_all_pods = (
+            self._was_evicted and (is_long or following is None) and not any(self._pods.values())
+        )
+        if not ((waits or has_lost_all_pods) and self.steps):
             return
         if self._wait is not None and self._wait.attempt_count and isinstance(run.payloads[0], _CAN_GATE):
             cause = self._causes.cause_at(run.last.position)
@@ -193,7 +199,12 @@ class _StepMaker:
 
     def _track_pod_changes(self, run: EventRun) -> None:
         if isinstance(run.payloads[0], _CAN_WANT_PODS) and run.is_of_subject:
-            self._has_no_pods = not self._pods
+            self._has_no_pods, self._is_job = (
+                not self._pods,
+                run.change is not None and not run.objects[0][0].startswith("Pod/"),
+            )
+        if run.lifecycle_change is LifecycleChange.EVICTED or isinstance(run.payloads[0], ev.PodAdded):
+            self._was_evicted = self._is_job and run.lifecycle_change is not None
         for change in run.pod_changes:
             self._pods[change.pod], self._has_no_pods = change.stage, False
             (self._pending.add if change.stage == PENDING else self._pending.discard)(change.pod)
@@ -267,6 +278,11 @@ def _is_announced_by_previous_step(before: StoryStep, run: EventRun) -> bool:
         return before.stage is not None and _wait_began_just_before_run(before, run)
     has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
     return run.lifecycle_change is LifecycleChange.ENDED and not run.is_blocking_event and has_succeeded
+
+
+def _is_crash_that_ends_job(wait: StoryStep, run: EventRun) -> bool:
+    has_failed = run.lifecycle_change is LifecycleChange.ENDED and run.is_blocking_event
+    return has_failed and wait.stage is Stage.STARTUP and run.first.at - wait.first_event.at < PAUSE_US
 
 
 def _wait_began_just_before_run(wait: StoryStep, run: EventRun) -> bool:

@@ -99,3 +99,18 @@ def test_periods_follow_each_other_and_match_the_report(
     assert sum(each.length for each in periods if each.runs) == end - (row.started or end)
     if ending:
         assert not any("at least" in each for each in (story.summary, *(one.text for one in story.items)))
+
+
+def test_the_crash_that_ends_a_job_is_no_wait(tmp_path):
+    changes = job_changes([0, 0, 0, 0, 0, 61, 0, 0], False, len(STAGES), "Failed")
+    last = max(n for n, each in enumerate(changes) if each["object"].get("status", {}).get("startTime"))
+    ended = {"exitCode": 137, "finishedAt": (at := rfc3339((START_S + 60) * SECOND))}
+    status = {"phase": "Failed", "conditions": [condition("Ready", "False", at)]}
+    status["containerStatuses"] = [{"name": "main", "state": {"terminated": ended}}]
+    changes.insert(last + 1, {"type": "MODIFIED", "object": changes[last]["object"] | {"status": status}})
+    with observed(tmp_path, changes) as cluster:
+        story = build_story_page(Excerpt(cluster, Ref("Job", "default", "train")))
+    assert story.summary == "started at once, and ran for 1m1s"
+    assert "kubelet says of Pod train-1: Failed; container main ended with exit code 137" in [
+        each.text for each in story.items
+    ]

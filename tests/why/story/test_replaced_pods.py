@@ -63,3 +63,20 @@ def test_story_groups_pods_replaced_one_by_one_into_one_row(tmp_path):
         "3 Pods were bound to n0",
         "3 Pods were bound to n1",
     ]
+
+
+def test_a_preempted_job_waits_until_its_pods_are_replaced(tmp_path):
+    db, later = new_job("StatefulSet", "db", replicas=1, template=TEMPLATE), node("later")
+    db["metadata"]["creationTimestamp"] = "2026-06-01T00:00:00Z"
+    later["metadata"]["creationTimestamp"] = "2026-06-01T00:10:00Z"
+    changes = pod_changes(db, "db-0", "old", "n0", {"phase": "Running"})
+    target = {"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}
+    for change, phase in (("MODIFIED", "Running"), ("MODIFIED", "Failed"), ("DELETED", "Failed")):
+        status = {"phase": phase, "conditions": [target]}
+        changes.append({"type": change, "object": changes[-1]["object"] | {"status": status}})
+    preempted, *rest = (each.text for each in story(tmp_path, db, [*changes, *added(later)])[3:])
+    assert "PreemptionByScheduler" in preempted
+    assert rest == [
+        "Pod db-0 is Failed",
+        "Pod db-0 deleted from n0; has waited at least 10m: its Pod does not exist",
+    ]
