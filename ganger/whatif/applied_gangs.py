@@ -1,13 +1,19 @@
-"""Applies a PodGroup of Volcano, KAI or scheduler-plugins to a fork."""
+"""Applies a PodGroup of Volcano, KAI or scheduler-plugins to a fork, and says what was not checked."""
 
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import USER
+from ganger.domain.state.state import State
 from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
+from ganger.domain.workloads.gang_systems.volcano import filter_pod_requests
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_paths_of_pod_group
 from ganger.why.trial.as_observed import observed_events_for
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -39,3 +45,19 @@ def apply_pod_group(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcom
     wanted = {**manifest, "metadata": {**manifest["metadata"], **metadata}, "status": status or {}}
     cluster.append(observed_events_for(trial, [wanted]), actor=USER)
     return RequestOutcome(kind, key, "created" if existing is None else "configured", manifest)
+
+
+def unchecked_paths_of_applied_group(state: State, applied: RequestOutcome) -> Iterator[str]:
+    """Yield a PodGroup's unknown fields, and the `minResources` for which its bound Pods prove no room."""
+    yield from unchecked_paths_of_pod_group(applied.kind.qualified_name, (applied.object or {}).get("spec"))
+    group = state.groups.get(applied.key) or state.composites.get(applied.key)
+    if group is None or not (pods := state.bound_pods_below(group.kind, group.key)):
+        return
+    placed = sum((Counter(dict(pod.spec.shape.requests)) for pod in pods), Counter[str]())
+    try:
+        written = ManifestSection(applied.object or {}).at("spec", "minResources").fields
+        least = parse_amounts(filter_pod_requests(written))
+    except ValueError:
+        yield "spec.minResources"
+    else:
+        yield from (f"spec.minResources[{name}]" for name in least if least[name] > placed[name])

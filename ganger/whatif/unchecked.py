@@ -5,10 +5,13 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.admission.admit import UNKNOWN_FIELD
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
+from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.gangs import queue_names_of_job
 from ganger.domain.workloads.controllers.kueue import (
     describe_assumed_labels,
@@ -25,12 +28,14 @@ from ganger.domain.workloads.creation.added_tolerations import describe_added_to
 from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.whatif.applied_gangs import is_third_party_pod_group, unchecked_paths_of_applied_group
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.autoscaler import is_lack_of_nodes
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.worker.batch import RequestOutcome
 
 _OF_UNKNOWN_RESOURCES: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_RESOURCE_MISSPELT)
 
@@ -79,6 +84,20 @@ def unchecked_queue_clauses(
     for one in named_queues(written):
         if not (of_kueue if one.key == QUEUE_LABEL else one.name in queue_names_of_job(case.state, case.job)):
             yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
+
+
+def doubts_by_namespace(state: State, outcomes: Iterable[RequestOutcome]) -> dict[str, str]:
+    """Return a clause on the first unchecked field of the groups and claims that come with the jobs."""
+    doubts: dict[str, str] = {}
+    for each in outcomes:
+        namespace, _, name = each.key.rpartition("/")
+        unknown = (one for one in each.warnings if one.startswith(f'{UNKNOWN_FIELD}"spec.'))
+        paths = [one.removeprefix(UNKNOWN_FIELD).strip('"') for one in unknown]
+        if is_third_party_pod_group(each.object or {}):
+            paths += unchecked_paths_of_applied_group(state, each)
+        if paths and each.kind is not POD:
+            doubts.setdefault(namespace, f"the field {paths[0]} of {each.kind.name} {name} was not checked")
+    return doubts
 
 
 def may_fit_across_flavors(

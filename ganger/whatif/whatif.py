@@ -52,6 +52,7 @@ from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
+from ganger.whatif.unchecked import doubts_by_namespace
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
@@ -266,10 +267,11 @@ def whatif(
         not_watched=(without.state.observed is not None and describe_gaps_at(parent.log, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
     )
-    jobs = _with_warnings_and_dry_run(
+    jobs = _with_warnings_and_doubts(
         [*(_submission_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
         outcomes,
         dry_run,
+        doubts_by_namespace(changed.state, outcomes),
     )
     return replace(
         answer,
@@ -297,9 +299,18 @@ def _submission_result(
     return job if complete else job.with_deadline_exceeded()
 
 
-def _with_warnings_and_dry_run(
-    jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome], dry_run: DryRun
+def _with_warnings_and_doubts(
+    jobs: Iterable[SubmittedJob],
+    outcomes: Sequence[RequestOutcome],
+    dry_run: DryRun,
+    doubts: Mapping[str, str],
 ) -> list[SubmittedJob]:
+    jobs = (
+        replace(job, starts=None, not_judged=doubts[job.namespace])
+        if job.starts and job.namespace in doubts
+        else job
+        for job in jobs
+    )
     warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
     return [
         replace(job, warnings=(*warnings.get(job.subject, ()), *job.warnings)).with_dry_run(dry_run)

@@ -189,6 +189,33 @@ def test_fraction_in_place_of_a_count_is_quoted_as_written():
         ManifestSection({"cores": Decimal("0.1")}).number("cores", 1)
 
 
+GANG = {"schedulingPolicy": {"gang": {"minCount": 2}}}
+COSCHEDULING = "scheduling.x-k8s.io/v1alpha1"
+
+
+@pytest.mark.parametrize(
+    ("api", "spec", "field"),
+    [
+        ("scheduling.k8s.io/v1", GANG, ""),
+        ("scheduling.k8s.io/v1", GANG | {"schedulingConstraint": {}}, "schedulingConstraint"),
+        (COSCHEDULING, {"minResources": {"nvidia.com/gpu": 2}}, ""),
+        (COSCHEDULING, {"minResources": {"nvidia.com/gpu": 99}}, "minResources[nvidia.com/gpu]"),
+        (COSCHEDULING, {"minResources": {"cpu": "many"}}, "minResources"),
+        (COSCHEDULING, {"minMembers": 3}, "minMembers"),
+    ],
+)
+def test_unchecked_field_of_a_submitted_pod_group_is_doubted(api, spec, field):
+    (job,) = written_with("Job.batch")
+    template = job["spec"]["template"]
+    if api == COSCHEDULING:
+        template["metadata"]["labels"]["scheduling.x-k8s.io/pod-group"] = "train"
+    else:
+        template["spec"]["schedulingGroup"] = {"podGroupName": "train"}
+    found = whatif_submit(CLUSTER, [job | {"apiVersion": api, "kind": "PodGroup", "spec": spec}, job])
+    doubt = f"the field spec.{field} of PodGroup train was not checked"
+    assert (found.starts, found.not_judged) == ((None, doubt) if field else (True, ""))
+
+
 OF_OWN_KIND = "rl30.yaml --from cluster.yaml --kinds"
 
 

@@ -131,6 +131,7 @@ _SPARK_POD: Final = (
     "podSecurityContext ports secrets securityContext shareProcessNamespace terminationGracePeriodSeconds "
     "volumeMounts"
 )
+_NETWORK_TOPOLOGY: Final = fields("highestTierAllowed highestTierName mode")
 
 SPECS: Final[Mapping[str, Fields]] = {
     "Job.batch": _JOB,
@@ -219,7 +220,7 @@ SPECS: Final[Mapping[str, Fields]] = {
     ),
     "Job.batch.volcano.sh": fields(
         "maxRetry minSuccess policies queue runningEstimate ttlSecondsAfterFinished",
-        networkTopology=fields("highestTierAllowed highestTierName mode"),
+        networkTopology=_NETWORK_TOPOLOGY,
         plugins=fields("env hcclrank mpi pytorch ray ssh svc tensorflow"),
         tasks=fields("maxRetry policies", dependsOn=fields("iteration")),
     ),
@@ -228,3 +229,24 @@ SPECS: Final[Mapping[str, Fields]] = {
     ),
 }
 """The fields below `spec`, by kind. The `template` of an AppWrapper's component follows its own kind."""
+
+_KAI_GROUP: Final = fields(
+    "minMember minSubGroup",
+    topologyConstraint=fields("preferredTopologyLevel requiredTopologyLevel topology"),
+)
+POD_GROUP_SPECS: Final[Mapping[str, Fields]] = {
+    "PodGroup.scheduling.run.ai": {
+        **_KAI_GROUP,
+        **fields(
+            "backoffLimit completions markUnschedulable parallelism preemptibility priorityClassName queue "
+            "schedulingBackoff",
+            subGroups={**_KAI_GROUP, **fields("name parent")},
+        ),
+    },
+    "PodGroup.scheduling.volcano.sh": fields(
+        "minMember minResources minTaskMember priorityClassName queue subGroupPolicy",
+        networkTopology=_NETWORK_TOPOLOGY,
+    ),
+    "PodGroup.scheduling.x-k8s.io": fields("minMember minResources scheduleTimeoutSeconds"),
+}
+"""The fields below `spec` of other schedulers' PodGroups that are read or harmless."""

@@ -71,6 +71,12 @@ def unchecked_fields_of_pod(pod: Any) -> dict[str, list[str]]:
     return {UNCHECKED: found} if found else {}
 
 
+def unchecked_paths_of_pod_group(kind: str, spec: Any) -> list[str]:
+    """Return the paths of the unknown fields in the spec of another scheduler's PodGroup."""
+    known = harmless_fields.POD_GROUP_SPECS.get(kind, {})
+    return _first_paths(_unknown_paths(spec, None, known, ("spec",), False))
+
+
 def unchecked_clauses(manifest: Mapping[str, Any]) -> tuple[str, ...]:
     """Return a clause for each field that is set in a job, and that ganger does not evaluate."""
     paths = manifest.get(UNCHECKED)
