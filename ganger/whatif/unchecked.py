@@ -37,6 +37,7 @@ from ganger.why.checks.scheduling.autoscaler import is_lack_of_nodes
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 from ganger.worker.batch import RequestOutcome
 
+_OS_LABEL: Final = "kubernetes.io/os"
 _OF_UNKNOWN_RESOURCES: Final = (Code.SCHEDULING_NO_SCALE_UP, Code.SCHEDULING_RESOURCE_MISSPELT)
 
 
@@ -66,6 +67,13 @@ def unchecked_job_clauses(
         for gate in ManifestSection(role.template or {}).at("spec").items_of("schedulingGates"):
             if gate.text("name").startswith(Kueue.gate):
                 yield f"its Pods have the scheduling gate {gate.text('name')}, but it names no queue"
+    for spec in (ManifestSection(role.template or {}).at("spec") for role in case.job.missing):
+        if (system := spec.at("os").text("name")) not in (
+            "",
+            "linux",
+            spec.at("nodeSelector").text(_OS_LABEL),
+        ):
+            yield f"its Pods need the OS {system}, which a scheduler ignores, and do not select {_OS_LABEL}"
     if top.facts is not None and top.problem:
         yield top.problem
     if top.facts is not None and top.facts.manager:

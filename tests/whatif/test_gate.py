@@ -159,6 +159,8 @@ STEPS = {"sparkConf": {"spark.kubernetes.executor.pod.featureSteps": "com.exampl
             {"elasticPolicy": {"minReplicas": 3}},
             "is 3, but",
         ),
+        ("Job.batch", "containers", {"os": {"name": "windows"}}, "need the OS windows"),
+        ("Job.batch", "parallelism", {"activeDeadlineSeconds": 0}, "activeDeadlineSeconds is 0"),
         (OWN_KIND, "containers", DISK, "volumes[0].cinder"),
         (OWN_KIND, "replicaSpecs", template_of(9)["spec"], "spec.containers, which no role"),
     ],

@@ -32,7 +32,12 @@ from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
-from ganger.domain.workloads.undeclared_kinds import ObjectName, select_job_parts, undeclared_job_kind
+from ganger.domain.workloads.undeclared_kinds import (
+    ObjectName,
+    matches_kind_word,
+    select_job_parts,
+    undeclared_job_kind,
+)
 from ganger.domain.workloads.user_job_kinds import (
     describe_kind_mismatch,
     is_job_kind_manifest,
@@ -448,7 +453,9 @@ def _object_list_source(
     for listed, (api_group, kind, key) in iter_releasing_mapped_pages(objects_without_declarations()):
         times.update(_timestamps_in(listed.heading))
         if key.startswith("/") and (
-            is_needed_kind(api_group, kind) or tally.is_kind_declared(api_group, kind)
+            is_needed_kind(api_group, kind)
+            or tally.is_kind_declared(api_group, kind)
+            or (asked_kind and matches_kind_word(asked_kind, api_group, kind))
         ):
             listed = with_default_namespace(listed, namespace)
             _, _, key = _group_kind_and_key(listed.heading, listed.place)

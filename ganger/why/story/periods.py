@@ -96,9 +96,8 @@ def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bo
     run = f"at least {run}" if is_running else run
     length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
     if is_waiting:
-        return f"ran {length}, and waits again" + f"; it has waited at least {wait} in all" * (
-            waited >= SECOND
-        )
+        in_all = f"; it has waited at least {wait} in all" if waited >= SECOND else ""
+        return f"ran {length}, and waits again{in_all}"
     return f"{first}, and {'has run' if is_running else 'ran'} {length}"
 
 

@@ -167,6 +167,10 @@ class BatchJobReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
+    def possible_mistakes(self, manifest: Mapping[str, Any]) -> list[str]:
+        has_no_time = ManifestSection(manifest).at("spec").number("activeDeadlineSeconds", None) == 0
+        return ["its activeDeadlineSeconds is 0, so it may fail at once"] if has_no_time else []
+
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))

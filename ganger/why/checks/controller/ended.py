@@ -195,7 +195,9 @@ def _eviction_that_failed(case: Case, part: JobPart, failure: Quoted | None) -> 
 
 def _eviction_by_autoscaler(case: Case, failure: Quoted | None) -> tuple[Ref, Quoted, str] | None:
     """Return the Pod that a scale-down evicted just before a failure, its Event, and the protection."""
-    for pod, uid in pods_with_events(case) if failure is not None and case.state.observed is not None else ():
+    for pod, uid in (
+        _pods_with_events(case) if failure is not None and case.state.observed is not None else ()
+    ):
         for said in case.kube_events_about(uid):
             annotation = karpenter.disruption_protection(said) or cluster_autoscaler.scale_down_protection(
                 said
@@ -231,7 +233,7 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
     """Return the job's deleted Pod with the newest warning, and the warning; None if there is none."""
     created = metadata_of(case.job.parts[0]).get("creationTimestamp")
     warnings = []
-    for pod, uid in pods_with_events(case):
+    for pod, uid in _pods_with_events(case):
         events = case.kube_events_about(uid)
         said = kubelet.unresolved_startup_warning(events) or kubelet.warning_after_start(events)
         if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
@@ -239,7 +241,7 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
     return max(warnings, key=lambda each: each[1].last, default=None)
 
 
-def pods_with_events(case: Case) -> list[tuple[Ref, str]]:
+def _pods_with_events(case: Case) -> list[tuple[Ref, str]]:
     """Return the job's Pods that have Events, with their uids.
 
     Events are matched by Pod name, too, since the Job controller deletes the active Pods of a failed Job.

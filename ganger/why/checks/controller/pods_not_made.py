@@ -13,7 +13,6 @@ from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
 from ganger.domain.state.gpu.job_records import LONGEST_JOB_BACKOFF_US
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.read_kinds.events import is_eviction_event
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
@@ -44,7 +43,6 @@ from ganger.why.checks.common.program_logs import (
     remedy_prefix_unless_stalled,
     time_without_progress_us,
 )
-from ganger.why.checks.controller.ended import pods_with_events
 
 
 class PodsNotCreatedCheck(Check):
@@ -141,11 +139,19 @@ class PodsNotCreatedCheck(Check):
         )
         if delay is None:
             finding = with_operator_diagnosis(case, finding)
-        if len(finding.clauses) == 1:
-            finding = replace(
-                finding, clauses=(*finding.clauses, ("ganger finds no cause in what it has read",))
-            )
-        yield finding
+        yield finding if finding.clauses[1:] else _without_known_cause(case, finding)
+
+
+def _without_known_cause(case: Case, finding: Finding) -> Finding:
+    """A started Job may be in backoff for preempted Pods. Once these are gone, no object shows that."""
+    clauses = (*finding.clauses, ("ganger finds no cause in what it has read",))
+    jobs = (part.manifest or {} for part in case.job.parts if isinstance(part.reader, BatchJobReader))
+    if not any((each.get("status") or {}).get("startTime") for each in jobs):
+        return replace(finding, clauses=clauses)
+    longest = format_duration(LONGEST_JOB_BACKOFF_US)
+    backoff = (f"if Pods were preempted or deleted, job-controller waits up to {longest} to replace them",)
+    later = (replace(each, phrase=(f"after {longest}, ", *each.phrase)) for each in finding.remedies)
+    return replace(finding, clauses=(*clauses, backoff), remedies=tuple(later), is_unmodelled=True)
 
 
 def _controller_progress_clauses(case: Case, group: str) -> list[Phrase]:
@@ -166,16 +172,6 @@ def _normal_delay_reasons(case: Case) -> Iterator[str]:
             yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
         yield f"{count_noun(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
-    if any(isinstance(part.reader, BatchJobReader) for part in job.parts):
-        evicted = {
-            uid
-            for _, uid in pods_with_events(case)
-            for said in case.kube_events_about(uid)
-            if is_eviction_event(said.reason, said.message) and case.now - said.last <= LONGEST_JOB_BACKOFF_US
-        }
-        if evicted:
-            lost = f"{count_noun(len(evicted), 'Pod')} {by_count(len(evicted), 'was', 'were')} evicted"
-            yield f"{lost}; job-controller then waits for up to {format_duration(LONGEST_JOB_BACKOFF_US)}"
 
 
 def _not_resumed_by_kueue_finding(case: Case, part: JobPart) -> Finding:
