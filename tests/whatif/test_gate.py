@@ -250,6 +250,7 @@ def test_gate_gives_the_exit_code_and_the_reason(arguments, code, said, capsys, 
     ("arguments", "said"),
     [
         ("rlrun/ppo -f rl30.yaml --kinds one-role-only.yaml", "1 Pod is assumed for learner"),
+        ("rlrun/ppo -f rl30.yaml --kinds wrong-group.yaml", "it declares RLRun.acme.io"),
         ("unread", "for a job of a kind that is not declared, write KIND/unread"),
     ],
 )

@@ -289,7 +289,7 @@ def test_quota_and_nodes_remedy_is_sized_for_the_job_not_its_rivals():
     answered = ask_why(quota, *job("large", 64, nodeName="n"), *without_pods)
     (both,) = (each for each in answered.would_help if each.kind == "raiseQuota+addNodes")
     assert (both.proved, both.for_job, both.rivals) == (True, 1, ("Job/team/rival",))
-    assert both.change.endswith("to 128, and add a node like n")
+    assert both.change.endswith("to 128, and first add a node like n")
 
 
 def test_with_host_ports_each_fitting_job_counts_as_rival_for_new_node():

@@ -101,7 +101,8 @@ def _unknown_paths(value: Any, read: _Tree, known: _Tree, path: FieldPath, is_of
     elif isinstance(read, FieldContent) and known is None:
         return
     is_of_user = is_of_user and known is not harmless_fields.POD_TEMPLATE["spec"]
-    unset = (None, "") if path[-1:] == ("plugins",) else (None, "", [])  # `[]` enables a plugin of Volcano
+    # `[]` enables a plugin of Volcano.
+    unset: tuple[object, ...] = (None, "") if path[-1:] == ("plugins",) else (None, "", [])
     for name in sorted(value):
         inner, of_read, of_known = value[name], _subtree(read, name), _subtree(known, name)
         if of_known is FieldContent.LABELS and isinstance(inner, dict):

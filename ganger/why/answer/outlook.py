@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.contention import overtakes, pod_start_time
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
 from ganger.domain.kube.ages import for_duration_suffix, format_duration, format_duration_ceil
 from ganger.domain.kube.policy import GpuPolicy
@@ -59,9 +59,17 @@ def with_outlook_in_headline(case: Case, findings: Sequence[Finding]) -> list[Fi
             any(one.kind == Fix.WAIT for one in main.remedies)
             or (main.said is None and case.job.pods_need_each_other is None)
         )
-        return [main if runs_in_turn else _with_queue_position(case, main), *others]
+        return [main if runs_in_turn else _with_queue_position(case, main), *map(_as_passing, others)]
     main = _with_remaining_cause(case, main, prospect, findings)
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
+
+
+def _as_passing(finding: Finding) -> Finding:
+    """Say that the full nodes behind a job's queue are no second obstacle."""
+    is_full = (
+        finding.code == Code.SCHEDULING_ROOM and finding.status is Effect.WOULD_BLOCK and not finding.never
+    )
+    return replace(finding, summary=(*finding.summary, ", until running jobs end")) if is_full else finding
 
 
 def _with_remaining_cause(
@@ -139,8 +147,9 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
     names = join_first_few((job,) for job in ahead)
     what = "quota" if main.stage is Stage.QUEUE else "nodes"
     is_gang = what == "nodes" and case.job.pods_need_each_other and len(case.job.pending) > 1
-    if not ahead and wait.rivals and (is_gang or len(wait.subjects) > 1):
-        # Its room comes piece by piece, and a later job need not wait for all of it.
+    of_other_queues = queue is not None and rivals - {each.subject for each in competitors.behind}
+    if not ahead and wait.rivals and (is_gang or of_other_queues or len(wait.subjects) > 1):
+        # Its room comes piece by piece, or Kueue can prefer the job of a queue that need not borrow.
         later = join_first_few((Ref.parse(each),) for each in wait.rivals)
         wait = replace(
             wait, phrase=("wait: running jobs must end, and ", *later, f" can pass it for the same {what}")

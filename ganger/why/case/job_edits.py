@@ -138,7 +138,7 @@ def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     if group is None or not (where := describe_minimum_source(case, group)):
         return None
     words = ("lower ", *where, f" from {group.min_count} to {remedy.after}")
-    if _has_owner(case, group):
+    if has_owner(case, group):
         return replace(remedy, phrase=(*words, ", and submit it again"))
     whole, system = third_party_group_ref(case, group), gang_system_adapter(case.trial(), group)
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
@@ -217,7 +217,7 @@ def _minimum_despite_shrinking(case: Case, top: JobPart) -> int:
         group.min_count
         for group in case.job.groups
         if group.foreign and group.kind == POD_GROUP and not _minimum_from_label(case, group, top)
-        if not _is_minimum_the_job_size(case, group) and not (has_operator and _has_owner(case, group))
+        if not _is_minimum_the_job_size(case, group) and not (has_operator and has_owner(case, group))
     )
     own = None if top.facts is None else top.facts.minimum
     return max([own or 0, *minimums])
@@ -228,7 +228,7 @@ def can_lower_group_minimum(case: Case, subject: str) -> bool:
     group = case.state.group_of(subject)
     if group is None or group.policy != "gang":
         return False
-    return not group.foreign or not (_is_minimum_the_job_size(case, group) or _has_owner(case, group))
+    return not group.foreign or not (_is_minimum_the_job_size(case, group) or has_owner(case, group))
 
 
 def _is_minimum_the_job_size(case: Case, group: Group) -> bool:
@@ -236,7 +236,7 @@ def _is_minimum_the_job_size(case: Case, group: Group) -> bool:
     return system is not None and system.minimum_is_size
 
 
-def _has_owner(case: Case, group: Group) -> bool:
+def has_owner(case: Case, group: Group) -> bool:
     return bool(case.trial().manifest_at(group.manifest)["metadata"].get("ownerReferences"))
 
 

@@ -59,6 +59,8 @@ def _complete_remedy_with_nodes(
     if not (helpful and helpful.changes):
         return None
     nodes = replace(helpful.changes[0], commands=kubectl_commands_for(case, helpful.changes[0].edits))
+    if parts and not nodes.commands:  # the quota's command alone would admit a job that has no room
+        nodes = replace(nodes, phrase=("first ", *nodes.phrase))
     return verify_remedy(case, findings, _merge_remedies([*parts, nodes]), budget)
 
 

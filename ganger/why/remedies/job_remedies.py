@@ -30,6 +30,7 @@ from ganger.why.case.job_edits import (
     delete_jobs_remedy,
     fewer_pods_remedy,
     follow_up_step_clause,
+    has_owner,
     lower_job_minimum_remedy,
     lower_minimum_at_source_remedy,
     template_edits,
@@ -121,10 +122,10 @@ class _RemedyTranslator:
         return self._with_smaller_job(change) if change.kind is Fix.LOWER_MINIMUM else change
 
     def _with_smaller_job(self, change: Remedy) -> Remedy | None:
-        """Shrink an operator's job with its gang, or its Pods would wait for the ranks without a node."""
+        """Shrink a job of ranks with its gang, or its Pods would wait for the ranks without a node."""
         job, size = self._case.job, int(change.after or 0)
         top = job.parts[0] if job.parts else None
-        if top is None or top.facts is None or top.declared is _JOB or str(job.wanted) != change.before:
+        if top is None or top.facts is None or str(job.wanted) != change.before:
             return change
         if not top.facts.pods_need_each_other or size >= (top.facts.minimum or job.wanted or 0):
             return change
@@ -203,9 +204,18 @@ class _RemedyTranslator:
             if change.kind == "lowerRequest":
                 note = "; that is the Pod's request, with what its operator adds"
         step = follow_up_step_clause(self._case, is_template=True)
-        phrase = (change.phrase[0], f" the {what} of ", ref, *step, *filter(None, [note]))
+        beside: Phrase = ()
+        if change.kind == Fix.RAISE_PRIORITY and (own := self._groups_of_user(groups)):
+            beside, step = (" ", *join_first_few(own), " and"), (", and create both again",)
+        phrase = (change.phrase[0], *beside, f" the {what} of ", ref, *step, *filter(None, [note]))
         commands = kubectl_commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
         return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
+
+    def _groups_of_user(self, groups: Iterable[tuple[str, str]]) -> list[tuple[Ref]]:
+        """Return those of Kubernetes' groups that no controller makes again for a resubmitted job."""
+        case = self._case
+        stored = filter(None, (case.state.group_of("/".join(each)) for each in groups))
+        return [(Ref.parse(each.subject),) for each in stored if not (each.foreign or has_owner(case, each))]
 
     def _roles_of_pods(self, keys: Sequence[str]) -> list[PodRole]:
         if len(self._roles) < 2:

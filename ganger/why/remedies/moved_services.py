@@ -32,7 +32,7 @@ def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: Sear
     def nodes_of_job_without(keys: Sequence[str]) -> set[str]:
         budget.spend()
         after = later.after_edits([DeleteObject(POD.name, key) for key in keys])
-        plan = after and plan_job_with_all_pods(after)
+        plan = None if after is None else plan_job_with_all_pods(after)
         if plan is None or plan.entity is None or plan.entity.gate is not None:
             return set()
         return {each.node for each in plan.trial.decide(plan.entity).bindings}

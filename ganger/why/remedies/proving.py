@@ -23,6 +23,7 @@ from ganger.domain.findings.finding import (
 from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import Harm
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -247,7 +248,8 @@ class _RemedyTests:
 
     def _condition_for(self, remedy: Remedy) -> Phrase:
         """Return what must be true of the job for `remedy` to be right, and only its owner knows."""
-        if remedy.kind == Fix.LOWER_MINIMUM and self._needs_repair:
+        has_fewer_gpus = remedy.kind == Fix.LOWER_REQUEST and is_gpu((remedy.after or "").partition(" ")[2])
+        if (remedy.kind == Fix.LOWER_MINIMUM or has_fewer_gpus) and self._needs_repair:
             return (f", if it can run with {remedy.after}",)
         if remedy.kind is Fix.DROP_PLACEMENT and remedy.before == "nodeSelector":
             return (", if other nodes will do",)

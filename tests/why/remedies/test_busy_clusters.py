@@ -141,7 +141,7 @@ def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day)
         each.change.startswith("set queueingStrategy of ClusterQueue speech to Strict") for each in others
     )
     assert (wait.kind, wait.proved, more.proved) == ("waitForJobs", True, True)
-    assert more.change.endswith("nvidia.com/gpu, and add 2 nodes like gpu-0")
+    assert more.change.endswith("nvidia.com/gpu, and first add 2 nodes like gpu-0")
 
 
 def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_day):
