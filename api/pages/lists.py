@@ -77,25 +77,20 @@ _Cells = tuple[str, tuple[str, ...]]
 
 
 def _pod_group_cells(state: State, key: str, now: int) -> _Cells:
-    group, members = state.groups[key], state.members_of(key)
-    started = f"{len(members.bound)} of {members.created_count}"
-    return _queue_state_text(state, state.forest.root_entity_name(key), now, started=bool(members.bound)), (
-        _group_policy_text(group, "minCount"),
-        started,
-        str(group.priority),
-        group.parent or "",
-    )
+    return _group_cells(state, state.groups[key], now, "minCount")
 
 
 def _composite_cells(state: State, key: str, now: int) -> _Cells:
-    group = state.composites[key]
-    leaves = [state.members_of(leaf.key) for leaf in state.forest.leaves(key)]
-    bound, created = sum(len(each.bound) for each in leaves), sum(each.created_count for each in leaves)
-    return _queue_state_text(
-        state, state.forest.root_entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)
-    ), (
-        _group_policy_text(group, "minGroupCount"),
-        f"{bound} of {created}",
+    return _group_cells(state, state.composites[key], now, "minGroupCount")
+
+
+def _group_cells(state: State, group: Group, now: int, minimum_field: str) -> _Cells:
+    counts, leaves = state.member_counts(), state.leaf_group_keys(group.kind, group.key)
+    placed, created = sum(map(counts.placed, leaves)), sum(map(counts.created, leaves))
+    root = state.forest.root_entity_name(group.key, group.kind)
+    return _queue_state_text(state, root, now, started=bool(placed)), (
+        _group_policy_text(group, minimum_field),
+        f"{placed} of {created}",
         str(group.priority),
         group.parent or "",
     )

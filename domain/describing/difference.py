@@ -214,8 +214,8 @@ def _format_held_nodes(state: State, subject: str) -> str | None:
 def _format_member_counts(state: State, group: Group) -> str:
     if group.kind != POD_GROUP:
         return f"{state.forest.count_ready_children(group.key)} ready"
-    members = state.members_of(group.key)
-    return f"{len(members.bound)}/{members.created_count} bound"
+    counts = state.member_counts()
+    return f"{counts.placed(group.key)}/{counts.created(group.key)} bound"
 
 
 def _node_fields_to_compare(state: State, record: NodeRecord) -> Facets:

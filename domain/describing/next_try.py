@@ -193,7 +193,8 @@ def _describe_why_gated(state: State, entity: Entity) -> str:
         return f"{entity.kind} {entity.key} does not exist"
     gated = state.pending_record_of(entity.name).gated
     if gated:
-        of_all = count_noun(_count_tree_members(state, entity), "member")
+        leaves = state.leaf_group_keys(entity.kind, entity.key)
+        of_all = count_noun(sum(map(state.member_counts().created, leaves)), "member")
         verb = by_count(len(gated), "has", "have")
         text = f"{len(gated)} of {of_all} {verb} scheduling gates, so the whole group waits"
         return "; ".join((text, *(f"{each} does not exist" for each in _missing_group_names(state, entity))))
@@ -211,11 +212,6 @@ def _describe_tasks_below_minimum(state: State, root: Group) -> str:
         f"task {task} has {count_noun(pods[task], 'Pod')}, minTaskMember asks for {count}"
         for task, count in short
     )
-
-
-def _count_tree_members(state: State, entity: Entity) -> int:
-    leaves = state.leaf_group_keys(entity.kind, entity.key)
-    return sum(state.members_of(leaf).created_count for leaf in leaves)
 
 
 def _describe_unmet_quorum(state: State, root: Group) -> str:

@@ -135,7 +135,7 @@ def build_group_to_try(
             constrained = constrained or group.topology_key is not None or top.prefers is not None
             return top._replace(children=tuple(build_subtree(child, constrained) for child in tree.children))
         own = tuple(by_group.get(group.key, ()))
-        leaf = prepare(state, GroupToTry(group, members=own, bound=len(state.members_of(group.key).bound)))
+        leaf = prepare(state, GroupToTry(group, members=own, bound=state.member_counts().placed(group.key)))
         has_domain = constrained or leaf.prefers or leaf.group.topology_key
         return leaf._replace(running=tuple(_running_members(state, group))) if has_domain else leaf
 

@@ -39,8 +39,8 @@ class MemberCounts:
 
     def working(self, leaf: str) -> int:
         """The `placed` Pods, except those that the policy `gpu` has found stuck in Terminating."""
-        stuck = self._gpu.setbacks.stuck
-        return sum(key not in stuck for key in self._members.get(leaf, _NO_MEMBERS).bound)
+        placed = self._members.get(leaf, _NO_MEMBERS).bound
+        return len(placed) - sum(key in placed for key in self._gpu.setbacks.stuck)
 
     def succeeded(self, leaf: str) -> int:
         """The Pods that have done their part. The policy `gpu` also knows those that were deleted since."""

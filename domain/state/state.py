@@ -585,8 +585,8 @@ class State:
 
         `more` maps PodGroup keys to a positive or negative adjustment of their Pod count.
         """
-        tree = self.forest.tree(root)
-        return tree.has_minimum(lambda leaf: len(self.members_of(leaf).bound) + more.get(leaf, 0))
+        placed = self.member_counts().placed
+        return self.forest.tree(root).has_minimum(lambda leaf: placed(leaf) + more.get(leaf, 0))
 
     def put_group(self, group: Group) -> tuple[str, ...]:
         """Add or replace a group; return the names of the entities that this changes."""

@@ -331,12 +331,10 @@ def _store_vacancies(
             tuple(each for each in updated.expected if _is_replacement_expected(state, name, each, at))
         )
     elif is_certain:
-        more = dict(updated.succeeded)
-        if state.gpu.setbacks.stuck:
-            more |= {
-                group: more.get(group, 0) - count for group, count in _count_stuck_members(state).items()
-            }
-        is_short = not state.has_minimum(root, more)
+        working, succeeded = state.member_counts().working, dict(updated.succeeded)
+        is_short = not state.forest.tree(root).has_minimum(
+            lambda leaf: working(leaf) + succeeded.get(leaf, 0)
+        )
         since = at if updated.short_us is None else updated.short_us
         updated = replace(updated, short_us=since if is_short else None)
     if updated != _NO_VACANCIES:
@@ -353,9 +351,3 @@ def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) ->
     if record is not None and (end := return_window_end(record)) is not None and lost.since_us < end:
         return at < end + job_controller_backoff_us(record) + keep_us
     return not lost.is_preempted and at < lost.since_us + keep_us
-
-
-def _count_stuck_members(state: State) -> Counter[str]:
-    """Count each PodGroup's Pods that are stuck terminating. Though on nodes, they count as lost."""
-    pods = (state.pods.get(key) for key in state.gpu.setbacks.stuck)
-    return Counter(pod.group for pod in pods if pod and pod.group and not pod.terminal)
