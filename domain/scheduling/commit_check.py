@@ -45,16 +45,7 @@ def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
             return not _relies_on_pod(decision, changed.pod, changed.group, changed.node)
-        case (
-            ev.ClusterObserved()
-            | ev.VerdictObserved()
-            | ev.Advised()
-            | ev.NotUnderstood()
-            | ev.NotWatched()
-            | ev.KindListed()
-            | ev.ObjectObserved()
-            | ev.ObjectGone()
-        ):
+        case other if isinstance(other, ev.ObservedPayload):
             return False  # nothing is decided for a cluster that another scheduler runs
         case (
             ev.PodDisruptionBudgetAdded() | ev.PodDisruptionBudgetUpdated() | ev.PodDisruptionBudgetDeleted()
@@ -138,35 +129,11 @@ def _adds_anti_affinity(payload: ev.Payload, state: State) -> bool:
             if put.node is None or put.object is UNSET:
                 return False
             return b'"podAntiAffinity"' in bytes(put.object)
-        case (
-            ev.Added()
-            | ev.Updated()
-            | ev.Deleted()
-            | ev.VolumeChosen()
-            | ev.DevicesAllocated()
-            | ev.ClaimReserved()
-            | ev.DevicesDeallocated()
-            | ev.PodDeleted()
-            | ev.PodNominated()
-            | ev.PodEvicted()
-            | ev.NodesHeld()
-            | ev.PreemptionPaused()
-            | ev.HoldPaused()
-            | ev.PodStuck()
-            | ev.NodeRefused()
-            | ev.BindingFailed()
-            | ev.SchedulerConfigured()
-            | ev.GroupAttempted()
-            | ev.ClusterObserved()
-            | ev.PodPlaced()
-            | ev.VerdictObserved()
-            | ev.Advised()
-            | ev.NotUnderstood()
-            | ev.NotWatched()
-            | ev.KindListed()
-            | ev.ObjectObserved()
-            | ev.ObjectGone()
-        ):
+        case ev.Added() | ev.Updated() | ev.Deleted() | ev.PodDeleted() | ev.SchedulerConfigured():
+            return False
+        case ev.GroupAttempted() | ev.PodNominated() | ev.PodEvicted() | ev.NodesHeld() | ev.BindingFailed():
+            return False
+        case other if isinstance(other, ev.ClaimChange | ev.Setback | ev.ObservedPayload):
             return False
         case unknown:
             assert_never(unknown)
@@ -183,31 +150,11 @@ def _affects_inter_pod_rules(payload: ev.Payload) -> bool:
             return True
         case ev.NamespaceAdded() | ev.NamespaceUpdated() | ev.NamespaceDeleted():
             return True
-        case (
-            ev.PodNominated()
-            | ev.NodesHeld()
-            | ev.PreemptionPaused()
-            | ev.HoldPaused()
-            | ev.PodStuck()
-            | ev.NodeRefused()
-            | ev.Added()
-            | ev.Updated()
-            | ev.Deleted()
-            | ev.VolumeChosen()
-            | ev.DevicesAllocated()
-            | ev.ClaimReserved()
-            | ev.DevicesDeallocated()
-            | ev.SchedulerConfigured()
-            | ev.GroupAttempted()
-            | ev.ClusterObserved()
-            | ev.VerdictObserved()
-            | ev.Advised()
-            | ev.NotUnderstood()
-            | ev.NotWatched()
-            | ev.KindListed()
-            | ev.ObjectObserved()
-            | ev.ObjectGone()
-        ):
+        case ev.Added() | ev.Updated() | ev.Deleted() | ev.SchedulerConfigured():
+            return False
+        case ev.GroupAttempted() | ev.PodNominated() | ev.NodesHeld():
+            return False
+        case other if isinstance(other, ev.ClaimChange | ev.Setback | ev.ObservedPayload):
             return False
         case unknown:
             assert_never(unknown)
