@@ -6,7 +6,6 @@ from functools import cache
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
@@ -63,9 +62,6 @@ class KubeSchedulerRules(Policy):
 
     def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         return build_group_to_try(self.state, tree, members, lambda _, leaf: leaf)
-
-    def reservations(self, now: int) -> Sequence[Reservation]:
-        return ()
 
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         return usage_with_nominated(self.state, entity.priority, own)

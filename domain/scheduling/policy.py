@@ -14,7 +14,6 @@ from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.scheduling.homogeneity import Fault
@@ -154,9 +153,6 @@ class Policy(Protocol):
 
     def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         """Build the input of a scheduling attempt from a group tree and all its pending Pods."""
-
-    def reservations(self, now: int) -> Sequence[Reservation]:
-        """All capacity that is reserved for gangs, apart from nominated nodes."""
 
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         """Build the node usage for trying a job's Pods. Capacity reserved for other jobs counts as used."""

@@ -13,12 +13,7 @@ from ganger.domain.scheduling.gpu.kept_capacity import nodes_to_return_to
 from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.preemption_pauses import apply_preemption_pause
 from ganger.domain.scheduling.gpu.release import is_evicted_as_incomplete_gang
-from ganger.domain.scheduling.gpu.reservation import Reservation
-from ganger.domain.scheduling.gpu.reservations import (
-    active_reservations,
-    next_policy_deadline,
-    node_usage_for_attempt,
-)
+from ganger.domain.scheduling.gpu.reservations import next_policy_deadline, node_usage_for_attempt
 from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try
@@ -82,9 +77,6 @@ class GpuRules(Policy):
         return _pin_domains_while_victims_end(
             self.state, build_group_to_try(self.state, tree, members, prepare_group_for_attempt)
         )
-
-    def reservations(self, now: int) -> Sequence[Reservation]:
-        return active_reservations(self.state, now)
 
     def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         usage = node_usage_for_attempt(self.state, entity, own, now)

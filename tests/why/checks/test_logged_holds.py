@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
@@ -67,7 +67,7 @@ def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment
         elif step % 4 == 2 and step > 3:
             memory.submit(job(f"s{step}", 5, runs=25 + step))
         memory.run(7)
-        reserved = {each.entity: each for each in policy_of(memory.state).reservations(memory.now)}
+        reserved = {each.entity: each for each in active_reservations(memory.state, memory.now)}
         moments.append((memory.state.position, memory.now, reserved, list(memory.state.queue.entities)))
     cluster = stored(memory)
     for position, now, reserved, waiting in moments:

@@ -40,14 +40,13 @@ _RAY: Final = "ray.io"
 
 
 class JobWorkload(NamedTuple):
-    """A job's Kueue Workload: an existing one if `is_stored`, else the one that Kueue would create.
+    """A job's Kueue Workload: the existing one, or else the one that Kueue would create.
 
     `stops` are obstacles to admission, such as a missing WorkloadPriorityClass or an invalid object. They
     take precedence over the obstacles that the quota model finds.
     """
 
     workload: KueueWorkload
-    is_stored: bool
     stops: tuple[QueueStop, ...] = ()
 
 
@@ -63,9 +62,7 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
     top = next((part for part in job.parts if queue_named_by(part)), None)
     stops: list[QueueStop] = []
     if top is None or (existing is not None and (existing.reservation is not None or existing.finished)):
-        return (
-            None if existing is None else JobWorkload(existing, True, reading.extra_admission_stops(existing))
-        )
+        return None if existing is None else JobWorkload(existing, reading.extra_admission_stops(existing))
     workload = replace(existing or _build_empty_workload(state, top), queue=queue_named_by(top))
     try:
         workload = replace(
@@ -77,7 +74,7 @@ def workload_of(state: State, job: JobView) -> JobWorkload | None:
         workload = replace(workload, priority=_workload_priority(state, top, stored, stops))
     except ValueError as error:
         stops.append(invalid_object_stop(top.ref.kind, top.ref.key, str(error)))
-    return JobWorkload(workload, stored is not None, (*stops, *reading.extra_admission_stops(workload)))
+    return JobWorkload(workload, (*stops, *reading.extra_admission_stops(workload)))
 
 
 def queue_named_by(part: JobPart) -> str:

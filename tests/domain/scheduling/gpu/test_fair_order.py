@@ -11,6 +11,7 @@ from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.gpu.retry import attempt_has_effect, next_decision
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Lane, LastOutcome
@@ -75,7 +76,7 @@ def reference_order(state, now, order):
     used, rooms, lines = Counter(), {}, defaultdict(list)
     for pod in state.pods.values():
         used[pod.namespace] += state.gpus_of(pod) if pod.node and not pod.terminal else 0
-    for each in policy_of(state).reservations(now):
+    for each in active_reservations(state, now):
         rooms.update(dict.fromkeys(each.entities, 1 if each.purpose is ReservationPurpose.LONG_WAIT else 0))
     for entity in sorted(state.queue.entities.values(), key=lambda each: each.sort_key()):
         if entity.gate is None:
