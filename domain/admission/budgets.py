@@ -6,21 +6,12 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.policy import PodDisruptionBudget, PodDisruptionBudgetSpec
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.kinds import POD_DISRUPTION_BUDGET
 
 _EVICTION_POLICIES = ("AlwaysAllow", "IfHealthyBudget")
 _PERCENT = "[0-9]+%"
 
 
 def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
-    return meta.meta_faults(POD_DISRUPTION_BUDGET, budget.meta) + _spec_and_status_faults(budget)
-
-
-def budget_update_faults(budget: PodDisruptionBudget, old: PodDisruptionBudget) -> list[FieldError]:
-    return meta.meta_update_faults(budget.meta, old.meta) + _spec_and_status_faults(budget)
-
-
-def _spec_and_status_faults(budget: PodDisruptionBudget) -> list[FieldError]:
     spec = budget.spec or PodDisruptionBudgetSpec()
     errors: list[FieldError] = []
     if spec.min_available is not None and spec.max_unavailable is not None:

@@ -41,7 +41,7 @@ _PREEMPTION_POLICIES = ("Never", PREEMPT_LOWER)
 _MAX_CONSTRAINTS = 1
 _MAX_CLAIMS = 4
 
-_IMMUTABLE_AFTER_POLICY = (
+IMMUTABLE_AFTER_POLICY = (
     "scheduling_constraints",
     "resource_claims",
     "disruption_mode",
@@ -98,7 +98,7 @@ def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
     found = meta.meta_update_faults(group.meta, old.meta)
     found += immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
     found += policy_update_faults("spec.schedulingPolicy", new.scheduling_policy, before.scheduling_policy)
-    return found + immutable_faults("spec", new, before, _IMMUTABLE_AFTER_POLICY)
+    return found + immutable_faults("spec", new, before, IMMUTABLE_AFTER_POLICY)
 
 
 def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
@@ -106,7 +106,7 @@ def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) ->
     new, before = group.ensured_spec, old.ensured_spec
     found = meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")
-    return found + immutable_faults("spec", new, before, (*fields, *_IMMUTABLE_AFTER_POLICY))
+    return found + immutable_faults("spec", new, before, (*fields, *IMMUTABLE_AFTER_POLICY))
 
 
 def immutable_faults(path: str, new: Any, old: Any, fields: Sequence[str]) -> list[FieldError]:

@@ -8,7 +8,7 @@ from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Namespace, Node, NodeStatus
 from ganger.domain.admission.taints import taint_faults
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.kinds import NAMESPACE, NODE
+from ganger.domain.kube.kinds import NAMESPACE
 
 
 def set_defaults(node: Node) -> None:
@@ -19,14 +19,6 @@ def set_defaults(node: Node) -> None:
         node.status.allocatable = dict(node.status.capacity or {})
 
 
-def node_faults(node: Node) -> list[FieldError]:
-    return meta.meta_faults(NODE, node.meta) + _taint_and_resource_faults(node)
-
-
-def node_update_faults(node: Node, old: Node) -> list[FieldError]:
-    return meta.meta_update_faults(node.meta, old.meta) + _taint_and_resource_faults(node)
-
-
 def namespace_faults(namespace: Namespace) -> list[FieldError]:
     return meta.meta_faults(NAMESPACE, namespace.meta, names.dns_label_errors)
 
@@ -35,7 +27,7 @@ def namespace_update_faults(namespace: Namespace, old: Namespace) -> list[FieldE
     return meta.meta_update_faults(namespace.meta, old.meta)
 
 
-def _taint_and_resource_faults(node: Node) -> list[FieldError]:
+def node_faults(node: Node) -> list[FieldError]:
     # The API server reports taints below metadata, since they once were an annotation.
     found = taint_faults("metadata.taints", (node.spec.taints if node.spec else None) or ())
     if node.status is not None:

@@ -6,7 +6,6 @@ from typing import Any, Generic, TypeVar
 import msgspec
 
 from ganger.domain.admission import budgets, groups, nodes, pods, priority, workloads
-from ganger.domain.admission import pods as pod_updates
 from ganger.domain.admission import priority_classes as classes
 from ganger.domain.admission.api_types import resource, storage
 from ganger.domain.admission.api_types.core import Namespace, Node, Pod
@@ -22,7 +21,6 @@ from ganger.domain.admission.claims import (
     volume_claims,
     volumes,
 )
-from ganger.domain.admission.claims import slices as device_taints
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.domain.admission.priority import Classes
@@ -128,20 +126,14 @@ def _build_rules(
 
 
 RULES: Mapping[str, KindRules[Any]] = {
-    kinds.NODE.name: KindRules(
-        model=Node,
-        faults=nodes.node_faults,
-        update_faults=nodes.node_update_faults,
-        set_defaults=nodes.set_defaults,
-        observed=True,
-    ),
+    **_build_rules(kinds.NODE, Node, nodes.node_faults, set_defaults=nodes.set_defaults),
     kinds.NAMESPACE.name: KindRules(
         model=Namespace, faults=nodes.namespace_faults, update_faults=nodes.namespace_update_faults
     ),
     kinds.POD.name: KindRules(
         model=Pod,
         faults=pods.pod_faults,
-        update_faults=pod_updates.pod_update_faults,
+        update_faults=pods.pod_update_faults,
         set_defaults=pods.set_defaults,
         admit=_resolve_pod_priority,
         keep=_preserve_priority_and_node,
@@ -174,12 +166,7 @@ RULES: Mapping[str, KindRules[Any]] = {
         admit=_admit_priority_class,
         keep=_admit_priority_class_update,
     ),
-    kinds.POD_DISRUPTION_BUDGET.name: KindRules(
-        model=PodDisruptionBudget,
-        faults=budgets.budget_faults,
-        update_faults=budgets.budget_update_faults,
-        observed=True,
-    ),
+    **_build_rules(kinds.POD_DISRUPTION_BUDGET, PodDisruptionBudget, budgets.budget_faults),
     **_build_rules(
         kinds.PERSISTENT_VOLUME,
         storage.PersistentVolume,
@@ -223,7 +210,7 @@ RULES: Mapping[str, KindRules[Any]] = {
     ),
     **_build_rules(kinds.DEVICE_CLASS, resource.DeviceClass, device_classes.device_class_faults),
     **_build_rules(kinds.RESOURCE_SLICE, resource.ResourceSlice, slices.slice_faults, slices.update_faults),
-    **_build_rules(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, device_taints.taint_rule_faults),
+    **_build_rules(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, slices.taint_rule_faults),
     **_build_rules(
         kinds.RESOURCE_CLAIM,
         resource.ResourceClaim,

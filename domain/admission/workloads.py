@@ -15,6 +15,7 @@ from ganger.domain.admission.api_types.scheduling import (
     WorkloadSpec,
 )
 from ganger.domain.admission.groups import (
+    IMMUTABLE_AFTER_POLICY,
     disruption_mode_faults,
     duplicate_name_faults,
     immutable_faults,
@@ -36,14 +37,6 @@ Template = PodGroupTemplate | CompositePodGroupTemplate
 Parent = WorkloadSpec | CompositePodGroupTemplate
 
 _LISTS = ("podGroupTemplates", "compositePodGroupTemplates")
-_IMMUTABLE = (
-    "scheduling_constraints",
-    "resource_claims",
-    "disruption_mode",
-    "priority_class_name",
-    "priority",
-    "preemption_policy",
-)
 
 
 def workload_faults(workload: Workload) -> list[FieldError]:
@@ -262,7 +255,7 @@ def _template_update_faults(path: str, template: Template, old: Template) -> lis
         found = policy_update_faults(
             f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
         )
-        return found + immutable_faults(path, template, old, _IMMUTABLE)
+        return found + immutable_faults(path, template, old, IMMUTABLE_AFTER_POLICY)
     assert isinstance(old, CompositePodGroupTemplate)
-    found = immutable_faults(path, template, old, ("scheduling_policy", *_IMMUTABLE))
+    found = immutable_faults(path, template, old, ("scheduling_policy", *IMMUTABLE_AFTER_POLICY))
     return found + _template_list_update_faults(path, template, old)
