@@ -1,6 +1,6 @@
 """The Pods of an attempt in the order in which they are tried, each with the node usage that it finds."""
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
@@ -12,6 +12,7 @@ from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
     PlacedPod,
+    assume_placed,
     try_tree,
     unassume_placed_pods,
     usage_in_domain,
@@ -104,7 +105,7 @@ def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | No
         yield from replay_refused_tree(child, inner, where)
         if child.succeeded:
             assumed += child.placed
-            _assume_placed(child.placed, inner)
+            assume_placed(child.placed, inner)
     unassume_placed_pods(assumed, inner)
 
 
@@ -112,7 +113,7 @@ def _replay_leaf_group(outcome: GroupOutcome, usage: NodeUsage, where: str | Non
     for number, placed in enumerate(outcome.placed):
         yield from _unfit_pods_at_step(outcome, number, usage, where)
         yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
-        _assume_placed([placed], usage)
+        assume_placed([placed], usage)
     yield from _unfit_pods_at_step(outcome, len(outcome.placed), usage, where)
     unassume_placed_pods(outcome.placed, usage)
 
@@ -124,8 +125,3 @@ def _unfit_pods_at_step(
     for misfit in outcome.misfits:
         if misfit.after == after:
             yield TriedPod(misfit.pods[0], misfit.shape, usage, where, None)
-
-
-def _assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
-    for each in placed:
-        usage.assume(usage.columns.row[each.node], each.shape)

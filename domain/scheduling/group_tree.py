@@ -132,7 +132,7 @@ def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> Group
         if _count_started_groups(no_preferences) > _count_started_groups(outcome):
             return no_preferences
         unassume_placed_pods(no_preferences.placed if no_preferences.succeeded else (), usage)
-        _assume_placed(outcome.placed if outcome.succeeded else (), usage)
+        assume_placed(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
 
@@ -157,7 +157,7 @@ def _retry_with_minimums_first(root: GroupToTry, usage: NodeUsage, greedy: Group
     if outcome.succeeded:
         unassume_placed_pods(outcome.placed, usage)
     if greedy.succeeded:
-        _assume_placed(greedy.placed, usage)
+        assume_placed(greedy.placed, usage)
     return greedy
 
 
@@ -188,7 +188,7 @@ def _start_extra_groups(outcome: GroupOutcome, usage: NodeUsage) -> list[PlacedP
     for child in outcome.children:
         placed += _start_extra_groups(child, inner) if child.succeeded else []
     if inner is not usage:
-        _assume_placed(placed, usage)
+        assume_placed(placed, usage)
     outcome.placed += placed
     return placed
 
@@ -222,7 +222,7 @@ def _place_extra_members(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed
             for each in _place_extra_members(child, inner)
         ]
     if inner is not usage:
-        _assume_placed(placed, usage)
+        assume_placed(placed, usage)
     outcome.placed += placed
     return placed
 
@@ -239,7 +239,7 @@ def unassume_placed_pods(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
         usage.forget(usage.columns.row[node], shape)
 
 
-def _assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
+def assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     for shape, alike in groupby(placed, key=lambda each: each.shape):
         usage.assume_all([usage.columns.row[each.node] for each in alike], shape)
 
@@ -278,7 +278,7 @@ def _schedule_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *,
     unassume_placed_pods(placed, usage)
     outcome = try_in_fewest_racks(branch, members, usage, try_on_nodes) or anywhere
     if outcome.succeeded:
-        _assume_placed(outcome.placed, usage)
+        assume_placed(outcome.placed, usage)
         labels = [usage.columns.facts[usage.columns.row[each.node]].labels for each in outcome.placed]
         racks = {each.get(key) for each in (*labels, *(member.labels for member in branch.running))}
         # The finding names a single rack, unless members are still to be tried, which must not be confined to
@@ -546,7 +546,7 @@ def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> 
 
 
 def _assume_pods_of_domain_trial(trial: _DomainTrial, usage: NodeUsage) -> GroupOutcome:
-    _assume_placed(trial.outcome.placed, usage)
+    assume_placed(trial.outcome.placed, usage)
     trial.outcome.domain = trial.name
     return trial.outcome
 

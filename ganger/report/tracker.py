@@ -16,7 +16,6 @@ from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fr
 from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
-from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
@@ -302,7 +301,7 @@ class TrackedParts:
         self._update_group_from_manifest(job, group, manifest, is_update=False)
         for kind in QUEUED_KINDS if group.foreign else ():
             self._refresh_queue_status(kind, group.key)
-        for below in _groups_in_tree(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
+        for below in state.forest.tree(group).groups() if group.kind == COMPOSITE else (group,):
             if below is not group and below.subject in filing.job_of:
                 filing.job_of[below.subject].parts[below.subject].needs = 0
                 filing.reassign_member(below.subject)
@@ -460,9 +459,3 @@ class TrackedParts:
         if part.asks and not (job.pods or job.life.bound):
             job.asks = part.asks if part.is_top else tuple(dict.fromkeys(job.asks + part.asks))
             self._nodes.track_selected_labels(part.asks)
-
-
-def _groups_in_tree(tree: Tree) -> Iterator[Group]:
-    yield tree.group
-    for child in tree.children:
-        yield from _groups_in_tree(child)

@@ -36,6 +36,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     Source,
     Trimmed,
     TrimmedMetadata,
+    TrimmedObject,
     TrimmedPod,
 )
 
@@ -238,10 +239,6 @@ class GangOwners:
             uid = owner.parent or ""
 
 
-class _AnyJob(Trimmed, kw_only=True):
-    metadata: TrimmedMetadata
-
-
 class _PodSet(Trimmed):
     count: _Count | None = None
     name: str = ""
@@ -259,7 +256,7 @@ class _WorkloadStatus(Trimmed):
     admission: _Admission | None = None
 
 
-class _Workload(_AnyJob, kw_only=True):
+class _Workload(TrimmedObject, kw_only=True):
     spec: _WorkloadSpec = msgspec.field(default_factory=_WorkloadSpec)
     status: _WorkloadStatus = msgspec.field(default_factory=_WorkloadStatus)
 
@@ -269,7 +266,7 @@ def _parse_owner(kind: str, source: Source, job: ParsedJob | None) -> GangOwner 
     if job is None and kind != KUEUE_WORKLOAD.name:
         return None
     try:
-        parsed = msgspec.json.decode(as_json(source), type=_Workload if job is None else _AnyJob)
+        parsed = msgspec.json.decode(as_json(source), type=_Workload if job is None else TrimmedObject)
     except msgspec.ValidationError:
         return None
     metadata = parsed.metadata

@@ -13,6 +13,7 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.domain.quota.gang_queues import sum_by_resource
 from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import with_annotation
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.gang_systems.kai import KAI_GROUP, Kai
 from ganger.domain.workloads.gang_systems.volcano import VOLCANO_GROUP, Volcano
@@ -71,7 +72,7 @@ def make_pod_group(
     else:
         return PodGroupWithPods((), pods)
     return PodGroupWithPods(
-        [group], [_with_annotation(pod, naming, group["metadata"]["name"]) for pod in pods], doubt
+        [group], [with_annotation(pod, naming, group["metadata"]["name"]) for pod in pods], doubt
     )
 
 
@@ -175,8 +176,3 @@ def _pod_group_manifest(
     }
     set_fields = {name: value for name, value in spec.items() if value}
     return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": set_fields}
-
-
-def _with_annotation(pod: Manifest, name: str, value: str) -> Manifest:
-    annotations = {**(pod["metadata"].get("annotations") or {}), name: value}
-    return {**pod, "metadata": {**pod["metadata"], "annotations": annotations}}
