@@ -1,16 +1,20 @@
-"""The queue, now or at a past moment."""
+"""The scheduler's queue and the queues of Kueue, Volcano and KAI, now or at a past moment."""
 
 from typing import Annotated
 
-from fastapi import APIRouter, Query
+from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
+from ganger.api.access import user_access_of
 from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import PastStateRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.url_parameters import At, state_as_of
+from ganger.api.tenants.answers import make_visibility_predicate
+from ganger.api.url_parameters import At, copy_of_state_as_of, state_as_of
 from ganger.domain.describing.queue_listing import QueueListing
+from ganger.why.quota.listing import QuotaListing
+from ganger.why.quota.tree import build_quota_listing, filter_listing
 from ganger.why.waiting.queue import queue_listing_of
 
 Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
@@ -24,3 +28,16 @@ def queue(served: ExistingCluster, at: At = None, wide: Wide = False) -> Respons
     with state_as_of(served.cluster, at) as (state, now):
         line = queue_listing_of(served.cluster, state, now, wide=wide)
     return json_reply(line)
+
+
+OneQueue = Annotated[str | None, Query(description="only this queue or cohort, and those above and below it")]
+
+
+@router.get(
+    "/quota", summary="Queues and their quota", responses=openapi_responses(QuotaListing, 400, 404, 410, 429)
+)
+def quota(request: Request, served: ExistingCluster, at: At = None, queue: OneQueue = None) -> Response:
+    """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
+    found = build_quota_listing(served.cluster, *copy_of_state_as_of(served.cluster, at))
+    sees = None if user_access_of(request).sees_all else make_visibility_predicate(request)
+    return json_reply(filter_listing(found, sees=sees, queue=queue))

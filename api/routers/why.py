@@ -16,7 +16,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
-from ganger.api.url_parameters import At, parse_moment
+from ganger.api.url_parameters import At, parse_moment, state_as_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.history.lookup.named_jobs import JobFinder
@@ -24,6 +24,8 @@ from ganger.history.times.moments import Moment
 from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
+from ganger.why.explaining.map_of_nodes import build_node_map
+from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.waiting.overview import unstarted_jobs_overview
@@ -203,3 +205,20 @@ def visible_unstarted_jobs(
     if namespace is None and not user_access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
     return jobs
+
+
+# `map`: how a gang or a Pod fits each node.
+
+
+@router.get(
+    "/namespaces/{namespace}/{kind}/{name}/map",
+    summary="What a gang finds on each node",
+    responses=openapi_responses(NodeMap, 400, 404, 410, 429),
+)
+def map_of_nodes(served: ExistingCluster, namespace: str, kind: str, name: str, at: At = None) -> Response:
+    """Every node by rack: how many Pods of a group it takes, or why it takes none."""
+    cluster, found = served.cluster, parse_path_kind(kind, namespaced=True)
+    with state_as_of(cluster, at) as (state, now):
+        position = state.position
+    explanation = why(cluster, found, found.key_of(namespace, name), position=position, now=now, level=0)
+    return json_reply(build_node_map(cluster.state_at(position), explanation))
