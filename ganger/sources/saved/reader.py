@@ -4,16 +4,20 @@ It works in two steps. The first finds the files, cuts them into parts and count
 beyond a limit is refused early. The second hands out the objects one by one, and retains none.
 """
 
+import re
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from io import SEEK_END, BytesIO
 from pathlib import Path
-from typing import IO, Any, BinaryIO, cast
+from typing import IO, Any, BinaryIO, Final, cast
 
 from ganger.domain.errors import BadRequest, GangerError
+from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.sources.saved import bundles
+from ganger.domain.workloads.jobs.owners import normalize_kind
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.saved.containers import (
     TAR_BLOCK_BYTES,
     Member,
@@ -24,6 +28,7 @@ from ganger.sources.saved.containers import (
 from ganger.sources.saved.limits import ReadBudget
 from ganger.sources.saved.mapped_text import Text, release_mapped_pages
 from ganger.sources.saved.messages import (
+    KIND_NAMES,
     describe_forbidden_kinds,
     is_kubectl_error_message,
     unsupported_format_message,
@@ -31,7 +36,7 @@ from ganger.sources.saved.messages import (
 from ganger.sources.saved.objects import SavedObject, objects_in_json
 from ganger.sources.saved.parts import TextPart, split_documents_and_messages
 from ganger.store.errors import BadArchive, TooLarge
-from ganger.store.files.compression import as_utf8_stream, open_decompressed
+from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_decompressed
 
 
 @dataclass
@@ -76,7 +81,7 @@ class SavedFiles:
         except TooLarge:
             raise
         except GangerError as error:
-            if not file.path or bundles.may_contain_needed_objects(file.path, file.content, asked):
+            if not file.path or may_contain_needed_objects(file.path, file.content, asked):
                 raise
             self.lacks.append(f"a file cannot be read, so objects may be missing: {error}")
 
@@ -144,10 +149,10 @@ class _FileCollector:
 
     def add_folder_or_archive_entry(self, member: Member) -> None:
         path, name = member.path, f"{self._name.rstrip('/')}/{member.path}"
-        if bundles.is_named_like_an_archive(path):
+        if is_named_like_an_archive(path):
             self._archives.append(path)
             return
-        if not bundles.is_json_or_yaml_file_name(path):
+        if not is_json_or_yaml_file_name(path):
             self._others += 1
             return
         try:
@@ -155,11 +160,11 @@ class _FileCollector:
                 content = self._read_text(file)
         except BadArchive as error:
             raise BadRequest(f"{name}, {error}") from error
-        if bundles.is_cluster_info_file_name(path):
-            self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
-        if bundles.is_troubleshoot_errors_file(path):
+        if is_cluster_info_file_name(path):
+            self._saved.lacks.append(CLUSTER_INFO_NOTE)
+        if is_troubleshoot_errors_file(path):
             self._saved.lacks += describe_forbidden_kinds([content[: 1 << 20].decode(errors="replace")])
-        elif not self._only_scheduling or bundles.mentions_needed_kind(path, content, self._asked):
+        elif not self._only_scheduling or mentions_needed_kind(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
             self._others += 1
@@ -199,11 +204,11 @@ class _FileCollector:
                 file.parts.append(part)
             elif part:
                 file.messages.append(part)
-        implied = bundles.type_meta_from_path(file.path)
+        implied = type_meta_from_path(file.path)
         file.documents = [self._objects_in_document(file, part, implied) for part in file.parts]
         release_mapped_pages()
-        if not file.path and bundles.is_cluster_info_output(file.content, len(file.parts)):
-            self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
+        if not file.path and is_cluster_info_output(file.content, len(file.parts)):
+            self._saved.lacks.append(CLUSTER_INFO_NOTE)
         if file.path and self._only_scheduling and not file.parts and not file.messages:
             self._saved.lacks.append(f"{file.name} is empty, so the command that wrote it may have failed")
         for message in dict.fromkeys(file.messages):
@@ -222,3 +227,91 @@ class _FileCollector:
         from ganger.sources.saved.yaml_objects import objects_in_yaml
 
         return objects_in_yaml(file.content, part, file.name, self.allowance, implied)
+
+
+# Selects the files of a folder or a support bundle that have objects, and infers kinds from their names.
+#
+# Sources: kubectl, `cluster-info dump`; troubleshoot.sh, collector `clusterResources`; `oc adm inspect`.
+
+
+CLUSTER_INFO_NOTE: Final = (
+    "`kubectl cluster-info dump` saves no PodGroups, PriorityClasses, budgets, volumes or devices, so they"
+    " were not read from it. Without -A, it has the Pods of two namespaces at most"
+)
+
+_OBJECT_FILE_NAME: Final = re.compile(
+    r"(?:\.(?:jsonl?|ndjson|ya?ml)|dump[^/]*\.txt)(?:\.gz|\.zst)?$", re.IGNORECASE
+)
+_ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
+_NAMES: Final = "|".join(KIND_NAMES.values()).encode()
+_KIND_IS: Final = rb"""kind["']?\s{0,9}:\s{0,9}["']?"""
+_NAMES_A_KIND: Final = re.compile(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, _NAMES))
+_RESOURCE: Final = re.compile(r"(?:^|/)cluster-resources/([a-z-]+)(?:/[^/]+)?(?<!-errors)\.json$")
+_BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT, *BUILT_IN)}
+_SHORT: Final = {
+    "pvs": "persistentvolumes",
+    "pvcs": "persistentvolumeclaims",
+    "resource-quota": "resourcequotas",
+}
+_CLUSTER_INFO: Final = (b"\nkind: ReplicationControllerList", b'"kind": "ReplicationControllerList"')
+_MAX_MESSAGE_BYTES: Final = 2000
+"""A `pods.json` without Pods that is shorter may have kubectl's reason for that."""
+
+
+def is_json_or_yaml_file_name(path: str) -> bool:
+    """Whether a file is named like JSON or YAML, and is not a macOS `._` attribute file."""
+    return _OBJECT_FILE_NAME.search(path) is not None and not path.rpartition("/")[2].startswith("._")
+
+
+def is_named_like_an_archive(path: str) -> bool:
+    return _ARCHIVE.search(path) is not None
+
+
+def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
+    """Whether a file's name or text mentions a kind that ganger reads, or that the user asked about."""
+    is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MAX_MESSAGE_BYTES
+    return (
+        is_named
+        or bool(type_meta_from_path(path))
+        or len(content) > MAX_FILE_BYTES
+        or bool(_NAMES_A_KIND.search(content))
+        or bool(
+            asked and re.search(_KIND_IS + re.escape(normalize_kind(asked).encode()), content, re.IGNORECASE)
+        )
+    )
+
+
+def may_contain_needed_objects(path: str, content: Text, asked: str) -> bool:
+    """Whether a file may contain scheduling objects, or jobs of the `asked` kind (empty: any job kind).
+
+    The file's kind is inferred from its path if possible, else from the `kind:` fields in its text.
+    """
+    folder, _, name = path.rpartition("/")
+    words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
+    kind = type_meta_from_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
+    jobs = [normalize_kind(asked)] if asked else [each.declared.kind.name for each in READERS]
+    needed = "|".join(map(re.escape, [*(each.name for each in KINDS), *jobs])).encode()
+    text = content if kind is None else f"kind: {kind}".encode()
+    return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None
+
+
+def is_troubleshoot_errors_file(path: str) -> bool:
+    """Whether troubleshoot.sh has saved in this file why it could not list a kind."""
+    return path.endswith("-errors.json")
+
+
+def type_meta_from_path(path: str) -> dict[str, Any]:
+    """Infer `apiVersion` and `kind` from a path in a support bundle, whose objects may lack them."""
+    found = _RESOURCE.search(path)
+    kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
+    return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
+
+
+def is_cluster_info_file_name(path: str) -> bool:
+    """Whether only `kubectl cluster-info dump --output-directory` writes a file of this name."""
+    return path.rpartition("/")[2] in ("replication-controllers.json", "replication-controllers.yaml")
+
+
+def is_cluster_info_output(content: Text, parts: int) -> bool:
+    """Whether a text is the output of `kubectl cluster-info dump`. `parts` is its number of documents."""
+    return parts > 1 and any(content.find(mark) >= 0 for mark in _CLUSTER_INFO)
