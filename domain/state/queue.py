@@ -23,7 +23,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.demand_classes import DemandClasses
 from ganger.domain.state.objects import copy_records
-from ganger.domain.state.refused_entities import Demand, NamespaceQueues, RefusedEntities, SortKey
+from ganger.domain.state.refused_entities import NAMESPACE, Demand, NamespaceQueues, RefusedEntities, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
@@ -323,9 +323,9 @@ class Queue:
             if entity.gate is None:
                 waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.is_woken(entity)
                 order, demand = entity.sort_key(), self._asks[name].demand if waits_for_capacity else None
-                self.ungated.add(name, order)
+                self.ungated.add(name, order, order[NAMESPACE])
                 if demand is None:
-                    self.without_demand.add(name, order)
+                    self.without_demand.add(name, order, order[NAMESPACE])
                 else:
                     self.classes.add(name, order, demand)
                 if entity.rejected:

@@ -6,7 +6,7 @@ as one.
 """
 
 from bisect import bisect_left, insort
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, Generic, NamedTuple, Self, TypeAlias, TypeVar
 
 from ganger.domain.kube.pod_shape import PodShape
 
@@ -35,61 +35,44 @@ class Demand(NamedTuple):
     is_admitted: bool = False
 
 
-class RefusedEntities:
+_Line = TypeVar("_Line")
+
+
+class _SortedLines(Generic[_Line]):
+    """Sorted, non-empty lists of entities. Each entity is in at most one of them."""
+
+    def __init__(self) -> None:
+        self.lines: dict[_Line, EntityQueue] = {}
+        self._filed_under: dict[str, tuple[_Line, SortKey]] = {}
+
+    def copy(self) -> Self:
+        other = type(self)()
+        other.lines = {key: line.copy() for key, line in self.lines.items()}
+        other._filed_under = self._filed_under.copy()
+        return other
+
+    def add(self, name: str, order: SortKey, key: _Line) -> None:
+        self._filed_under[name] = key, order
+        insort(self.lines.setdefault(key, []), (order, name))
+
+    def discard(self, name: str) -> None:
+        if (place := self._filed_under.pop(name, None)) is not None:
+            key, order = place
+            line = self.lines[key]
+            del line[bisect_left(line, (order, name))]
+            if not line:
+                del self.lines[key]
+
+
+class RefusedEntities(_SortedLines[Demand | None]):
     """The queue entities found unschedulable, grouped into sorted lists by their resource demand.
 
     The bucket under None has the entities that have changed since their refusal, or that wait for victims.
     """
 
-    def __init__(self) -> None:
-        self.lines: dict[Demand | None, EntityQueue] = {}
-        self._filed_under: dict[str, tuple[Demand | None, SortKey]] = {}
-
-    def copy(self) -> "RefusedEntities":
-        other = RefusedEntities()
-        other.lines = {demand: line.copy() for demand, line in self.lines.items()}
-        other._filed_under = self._filed_under.copy()
-        return other
-
     def demand_of(self, name: str) -> Demand | None:
         return self._filed_under[name][0] if name in self._filed_under else None
 
-    def add(self, name: str, order: SortKey, demand: Demand | None) -> None:
-        self._filed_under[name] = demand, order
-        insort(self.lines.setdefault(demand, []), (order, name))
 
-    def discard(self, name: str) -> None:
-        if (place := self._filed_under.pop(name, None)) is not None:
-            demand, order = place
-            line = self.lines[demand]
-            del line[bisect_left(line, (order, name))]
-            if not line:
-                del self.lines[demand]
-
-
-# The waiting entities of each namespace in their order, as the fair order of the policy `gpu` needs them.
-
-
-class NamespaceQueues:
-    """A sorted, non-empty queue of waiting entities for each namespace."""
-
-    def __init__(self) -> None:
-        self.lines: dict[str, EntityQueue] = {}
-        self._filed_under: dict[str, SortKey] = {}
-
-    def copy(self) -> "NamespaceQueues":
-        other = NamespaceQueues()
-        other.lines = {namespace: line.copy() for namespace, line in self.lines.items()}
-        other._filed_under = self._filed_under.copy()
-        return other
-
-    def add(self, name: str, order: SortKey) -> None:
-        self._filed_under[name] = order
-        insort(self.lines.setdefault(order[NAMESPACE], []), (order, name))
-
-    def discard(self, name: str) -> None:
-        if (order := self._filed_under.pop(name, None)) is not None:
-            line = self.lines[order[NAMESPACE]]
-            del line[bisect_left(line, (order, name))]
-            if not line:
-                del self.lines[order[NAMESPACE]]
+class NamespaceQueues(_SortedLines[str]):
+    """The waiting entities of each namespace in their order, for the fair order of the policy `gpu`."""
