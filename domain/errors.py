@@ -100,7 +100,6 @@ class PositionConflict(GangerError):
 
     def __init__(self, stream: str, *, expected: int, head: int) -> None:
         super().__init__(f"cluster {stream!r} is at position {head}, not at {expected}")
-        self.stream = stream
         self.expected = expected
         self.head = head
 

@@ -66,7 +66,6 @@ class StaleEpoch(StoreError):
         super().__init__(
             f"another scheduler took over cluster {stream!r} (lease epoch {current}, this one had {epoch})"
         )
-        self.stream = stream
         self.epoch = epoch
         self.current = current
 
@@ -76,7 +75,6 @@ class LeaseHeld(StoreError):
 
     def __init__(self, stream: str, *, holder: str) -> None:
         super().__init__(f"cluster {stream!r} already has a running scheduler: {holder}")
-        self.stream = stream
         self.holder = holder
 
 
@@ -88,7 +86,6 @@ class CommitConflict(StoreError):
             f"cluster {stream!r} changed between positions {snapshot_position} and {head}:"
             " the decision is no longer valid"
         )
-        self.stream = stream
         self.snapshot_position = snapshot_position
         self.head = head
 
@@ -98,8 +95,6 @@ class IdempotencyMismatch(StoreError):
 
     def __init__(self, stream: str, key: str) -> None:
         super().__init__(f"idempotency key {key!r} of cluster {stream!r} was already used for other events")
-        self.stream = stream
-        self.key = key
 
 
 class StreamNotEmpty(StoreError):
@@ -109,7 +104,6 @@ class StreamNotEmpty(StoreError):
         self, stream: str, head: int, *, advice: str = "import into a new one with `--cluster NAME`"
     ) -> None:
         super().__init__(f"cluster {stream!r} is not empty; {advice}")
-        self.stream = stream
         self.head = head
 
 

@@ -24,7 +24,6 @@ class PodSetProgress(NamedTuple):
     have ended and the log has seen that happen.
     """
 
-    subject: str
     phases: Counter[str]
     requests: Mapping[str, int]
     nodes: int
@@ -47,10 +46,10 @@ def pod_set_progress_of(state: State, subject: str) -> PodSetProgress | None:
     """Return the Pod counts and start time of a group or a Pod; None if it has no Pods."""
     record = record_of(state, *subject.split("/", 1))
     if not isinstance(record, Group):
-        return _progress_of_pods(subject, [record]) if isinstance(record, Pod) else None
+        return _progress_of_pods([record]) if isinstance(record, Pod) else None
     leaves = set(state.leaf_group_keys(record.kind, record.key))
     pods = [pod for pod in state.pods.values() if pod.group in leaves]
-    return _progress_of_pods(subject, pods) if pods else None
+    return _progress_of_pods(pods) if pods else None
 
 
 def count_pods_by_last_phase(log: EventLog, subject: str, until: int) -> Counter[str]:
@@ -67,11 +66,10 @@ def count_pods_by_last_phase(log: EventLog, subject: str, until: int) -> Counter
     return Counter(phases.values())
 
 
-def _progress_of_pods(subject: str, pods: Sequence[Pod]) -> PodSetProgress:
+def _progress_of_pods(pods: Sequence[Pod]) -> PodSetProgress:
     placed = [pod for pod in pods if pod.bound_to is not None]
     seen_to_end = all(pod.terminal and pod.revision > pod.arrival for pod in pods)
     return PodSetProgress(
-        subject=subject,
         phases=Counter(pod.phase for pod in pods),
         requests=_total_requests(pods),
         nodes=len({pod.node for pod in placed}),
