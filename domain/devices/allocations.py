@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, parse_term
+from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, parse_selector_terms
 
 
 class DeviceId(NamedTuple):
@@ -59,8 +59,7 @@ def parse_allocation(manifest: Mapping[str, Any]) -> Allocation:
 
 def parse_node_selector(manifest: Mapping[str, Any]) -> tuple[SelectorTerm, ...] | None:
     """The terms of the field `nodeSelector` of an allocation, a slice or a device."""
-    selector = manifest.get("nodeSelector")
-    return None if selector is None else tuple(map(parse_term, selector.get("nodeSelectorTerms") or ()))
+    return parse_selector_terms(manifest.get("nodeSelector"))
 
 
 def sorted_name_quantity_pairs(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:

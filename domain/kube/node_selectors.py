@@ -33,6 +33,10 @@ class Preference(msgspec.Struct, frozen=True, gc=False, array_like=True):
     term: SelectorTerm
 
 
+def parse_selector_terms(selector: Mapping[str, Any] | None) -> tuple[SelectorTerm, ...] | None:
+    return None if selector is None else tuple(map(parse_term, selector.get("nodeSelectorTerms") or ()))
+
+
 def parse_term(manifest: Mapping[str, Any]) -> SelectorTerm:
     return SelectorTerm(
         labels=_parse_requirements(manifest.get("matchExpressions") or ()),

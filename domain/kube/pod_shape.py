@@ -11,7 +11,7 @@ import msgspec
 
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.host_ports import ANY_ADDRESS, HostPort
-from ganger.domain.kube.node_selectors import Preference, SelectorTerm, parse_term
+from ganger.domain.kube.node_selectors import Preference, SelectorTerm, parse_selector_terms, parse_term
 from ganger.domain.kube.pod_affinity import (
     PREFERRED,
     REQUIRED,
@@ -117,9 +117,7 @@ def shape_of(
         scored_memory=to_int64_or_text(scored.get(MEMORY, 0)),
         tolerations=tuple(sorted({parse_toleration(one) for one in spec.get("tolerations") or ()})),
         node_selector=tuple(sorted((spec.get("nodeSelector") or {}).items())),
-        required=None
-        if required is None
-        else tuple(map(parse_term, required.get("nodeSelectorTerms") or ())),
+        required=parse_selector_terms(required),
         preferred=tuple(
             Preference(one["weight"], parse_term(one["preference"])) for one in affinity.get(PREFERRED) or ()
         ),

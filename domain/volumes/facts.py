@@ -13,7 +13,7 @@ from ganger.domain.kube.node_selectors import (
     Requirement,
     SelectorTerm,
     parse_selector,
-    parse_term,
+    parse_selector_terms,
 )
 from ganger.domain.kube.quantities import to_whole_units
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION
@@ -170,9 +170,7 @@ def parse_persistent_volume(name: str, manifest: Json) -> VolumeFacts:
         access_modes=tuple(spec.get("accessModes") or ()),
         mode=spec.get("volumeMode") or "Filesystem",
         attributes_class=spec.get("volumeAttributesClassName") or "",
-        affinity=None
-        if required is None
-        else tuple(map(parse_term, required.get("nodeSelectorTerms") or ())),
+        affinity=parse_selector_terms(required),
         claim=f"{claim.get('namespace') or ''}/{claim.get('name') or ''}" if claim else None,
         claim_uid=claim.get("uid") or "",
         driver=_nested_field(spec, "csi").get("driver") or "",

@@ -85,7 +85,7 @@ class MissingPriorityClassCheck(TemplateCheck):
             case.state, PRIORITY_CLASS
         )
         if name and is_read and not _priority_class_exists(case, name):
-            yield _priority_class_objection(case, name)
+            yield _missing_class_objection(case, PRIORITY_CLASS.name, "priorityClassName", name)
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         names = [pods.asked.get("priorityClassName") for pods in pods_to_create(case).pods]
@@ -93,21 +93,12 @@ class MissingPriorityClassCheck(TemplateCheck):
         return (
             None
             if is_dropped or _priority_class_exists(case, refusal.name)
-            else _priority_class_objection(case, refusal.name)
+            else _missing_class_objection(case, PRIORITY_CLASS.name, "priorityClassName", refusal.name)
         )
 
 
 def _priority_class_exists(case: Case, name: str) -> bool:
     return name in case.state.priority_classes or name in SYSTEM_CLASSES
-
-
-def _priority_class_objection(case: Case, name: str) -> Objection:
-    ref = Ref(PRIORITY_CLASS.name, "", name)
-    create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref), subjects=(ref.subject,))
-    drop = resubmit_remedy(
-        case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None)
-    )
-    return Objection(((ref, " does not exist"),), (create, drop), name)
 
 
 class MissingRuntimeClassCheck(TemplateCheck):
@@ -118,7 +109,7 @@ class MissingRuntimeClassCheck(TemplateCheck):
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("runtimeClassName")
         if name and case.has_read_kind(RUNTIME_CLASS) and case.get(RUNTIME_CLASS, name) is None:
-            yield _runtime_class_objection(case, name)
+            yield _missing_class_objection(case, RUNTIME_CLASS.kind.name, "runtimeClassName", name)
 
     def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         names = [pods.spec.get("runtimeClassName") for pods in pods_to_create(case).pods]
@@ -126,12 +117,12 @@ class MissingRuntimeClassCheck(TemplateCheck):
         return (
             None
             if is_dropped or case.get(RUNTIME_CLASS, refusal.name)
-            else _runtime_class_objection(case, refusal.name)
+            else _missing_class_objection(case, RUNTIME_CLASS.kind.name, "runtimeClassName", refusal.name)
         )
 
 
-def _runtime_class_objection(case: Case, name: str) -> Objection:
-    ref = Ref(RUNTIME_CLASS.kind.name, "", name)
+def _missing_class_objection(case: Case, kind: str, field: str, name: str) -> Objection:
+    ref = Ref(kind, "", name)
     create = Remedy(kind=Fix.CREATE_OBJECT, phrase=("create ", ref), subjects=(ref.subject,))
-    drop = resubmit_remedy(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
+    drop = resubmit_remedy(case, f"without {field}", lambda spec: spec.pop(field, None))
     return Objection(((ref, " does not exist"),), (create, drop), name)
