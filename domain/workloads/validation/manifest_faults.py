@@ -26,7 +26,7 @@ from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
-from ganger.domain.workloads.trimming.declaration import FieldContent, Fields
+from ganger.domain.workloads.trimming.declaration import FieldContent, Fields, fields
 from ganger.domain.workloads.validation import apps, batch
 from ganger.domain.workloads.validation.apps_rules import (
     deployment_faults,
@@ -46,7 +46,6 @@ from ganger.domain.workloads.validation.templates import (
     pod_from_template,
     template_faults,
 )
-from ganger.domain.workloads.validation.unread_fields import misspelled_fields, unknown_resource_fields
 
 _S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
@@ -322,3 +321,46 @@ def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:
 
 def _prefix_fault_path(path: FieldPath, fault: FieldError) -> FieldError:
     return replace(fault, field=".".join(filter(None, (format_path(path), fault.field.removeprefix(".")))))
+
+
+# Finds the fields of a custom resource that its declaration does not read, and that look like mistakes.
+
+
+_REQUIREMENTS: Final = fields(requests=FieldContent.AMOUNTS, limits=FieldContent.AMOUNTS)
+
+
+def misspelled_fields(manifest: Mapping[str, Any], kept: Fields) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the path of each field that looks like a typo of a declared one, and the intended name."""
+    for path, siblings, absent in _walk_undeclared_fields(manifest.get("spec"), kept.get("spec"), ("spec",)):
+        if "*" not in siblings:
+            yield from (
+                (path, name) for name in absent if _is_one_typo_apart(str(path[-1]).lower(), name.lower())
+            )
+
+
+def unknown_resource_fields(manifest: Mapping[str, Any], kept: Fields) -> Iterator[FieldPath]:
+    """Yield the paths of the unknown fields beside `requests` and `limits`, outside of Pod templates."""
+    for path, siblings, _ in _walk_undeclared_fields(manifest.get("spec"), kept.get("spec"), ("spec",)):
+        if siblings == _REQUIREMENTS and path[-1] != "claims":
+            yield path
+
+
+def _walk_undeclared_fields(
+    value: Any, declared: Fields | FieldContent | None, path: FieldPath
+) -> Iterator[tuple[FieldPath, Fields, list[str]]]:
+    """Yield each field that the schema lacks: its path, its declared siblings, and which are unset."""
+    if isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _walk_undeclared_fields(item, declared, (*path, index))
+    elif isinstance(value, Mapping) and isinstance(declared, Mapping):
+        for name, inner in value.items():
+            if name not in declared:
+                yield (*path, name), declared, [each for each in declared if each not in value]
+            yield from _walk_undeclared_fields(inner, declared.get(name, declared.get("*")), (*path, name))
+
+
+def _is_one_typo_apart(one: str, other: str) -> bool:
+    """Return whether two names differ at most by one added or changed letter, or two swapped ones."""
+    while one and one[0] == other[:1]:
+        one, other = one[1:], other[1:]
+    return one[1:] in (other, other[1:]) or one in (other[1:], other[:2][::-1] + other[2:])
