@@ -23,13 +23,10 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
     autoscaler_of,
-    count_pods_without_room,
+    lasting_limit,
     need_hidden_from_autoscaler,
-    predict_autoscaler_help,
 )
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.reporters.cluster_autoscaler import Distance
-from ganger.domain.workloads.reporters.karpenter import KARPENTER
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.schedule.api_requests import pod_api_path
 from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
@@ -109,9 +106,7 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
     has_limits = obstacle is None and any(each.limits for each in read_node_pools(state) or ())
     if has_limits and not any(entity.name in each.entities for each in active_reservations(state, now)):
         spare = len(pods) - max(state.count_missing_pods(group), 1)
-        lacking = count_pods_without_room(state, (pod.spec.shape for pod in pods), spare)
-        found = predict_autoscaler_help(state, KARPENTER, lacking).obstacle
-        obstacle = found if found and found.distance is Distance.LIMIT else None
+        obstacle = lasting_limit(state, (pod.spec.shape for pod in pods), spare)
     if obstacle is None:
         return ""
     stamp = now // _SIGNS_VALID_US, bool(state.read_objects.get(NODE_POOL.name))

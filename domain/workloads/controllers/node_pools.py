@@ -157,18 +157,35 @@ class NodePool(NamedTuple):
 @once_per_state
 def read_node_pools(state: State) -> list[NodePool] | None:
     """Return the NodePools without fixed `replicas`; None if one of them is not understood."""
-    if not (manifests := list(manifests_of_kind(state, NODE_POOL))):
-        return []
-    nodes = {name: state.nodes.facts(name) for name in state.nodes.names()}
+    return _read_node_pools(state, without=())
+
+
+@once_per_state
+def pools_after_scale_down(state: State) -> tuple[list[NodePool], list[str]]:
+    """Return the NodePools as they will be read once their idle nodes are gone, and these nodes."""
+    pools, busy = {each.name for each in read_node_pools(state) or ()}, _busy_nodes(state)
+    empty = ((name, state.nodes.facts(name)) for name in state.nodes.names() if name not in busy)
+    idle = [name for name, node in empty if node.labels.get(_POOL_LABEL) in pools and not node.unschedulable]
+    return _read_node_pools(state, without=set(idle)) or [], idle
+
+
+@once_per_state
+def _busy_nodes(state: State) -> set[str | None]:
     # The Pod of a DaemonSet selects its node by name.
-    busy = {
+    return {
         pod.node for pod in state.bound_pods() if not any(one.fields for one in pod.spec.shape.required or ())
     }
+
+
+def _read_node_pools(state: State, without: Collection[str]) -> list[NodePool] | None:
+    if not (manifests := list(manifests_of_kind(state, NODE_POOL))):
+        return []
+    nodes = {name: state.nodes.facts(name) for name in state.nodes.names() if name not in without}
     try:
         scaling = (
             each for each in manifests if ManifestSection(each).at("spec").number("replicas", None) is None
         )
-        return [_read_node_pool(each, nodes, busy) for each in scaling]
+        return [_read_node_pool(each, nodes, _busy_nodes(state)) for each in scaling]
     except (KeyError, TypeError, ValueError):
         return None
 
@@ -190,9 +207,19 @@ def _read_node_pool(
         [parse_taint(each.fields) for each in template.at("spec").items_of("taints")],
         parse_amounts(spec.at("limits").fields),
         _instance_type_sizes(requirements, nodes.values()),
-        [(_node_size(nodes[node]), node not in busy) for node in own],
+        [
+            (_node_size(nodes[node]), node not in busy)
+            for node in own
+            if _uses_up_limits(nodes[node], is_busy=node in busy)
+        ],
         _unready_obstacle(name, ManifestSection(manifest)),
     )
+
+
+def _uses_up_limits(node: NodeFacts, *, is_busy: bool) -> bool:
+    """Karpenter does not count a node that it removes. A node that boots is among those that may come."""
+    is_leaving = any(each.key == "karpenter.sh/disrupted" for each in node.taints)
+    return not is_leaving and (is_busy or not is_node_initializing(node.labels))
 
 
 def _unready_obstacle(name: str, pool: ManifestSection) -> ScaleUpObstacle | None:

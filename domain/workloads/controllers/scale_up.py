@@ -13,7 +13,12 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.free_room import FreeRoom
-from ganger.domain.workloads.controllers.node_pools import NodePool, may_select_new_node, read_node_pools
+from ganger.domain.workloads.controllers.node_pools import (
+    NodePool,
+    may_select_new_node,
+    pools_after_scale_down,
+    read_node_pools,
+)
 from ganger.domain.workloads.controllers.unlisted_capacity import program_name_hints
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -44,10 +49,16 @@ def autoscaler_of(state: State) -> str:
 
 
 def count_pods_without_room(
-    state: State, shapes: Iterable[PodShape], spare: int, *, is_empty: bool = False
+    state: State,
+    shapes: Iterable[PodShape],
+    spare: int,
+    *,
+    is_empty: bool = False,
+    without: Iterable[str] = (),
 ) -> Counter[PodShape]:
     """Return by shape at least how many Pods find no room. The job can start without `spare` Pods."""
     room = FreeRoom(state, is_empty=is_empty)
+    room.exclude_nodes(without)
     return +Counter(
         {one: n - max(spare, 0) - room.count_fitting_shapes({one: n}) for one, n in Counter(shapes).items()}
     )
@@ -83,6 +94,16 @@ def predict_autoscaler_help(
     if obstacle:
         return AutoscalerOutlook(f"{may_come}, if that has the devices; {obstacle.why}")
     return AutoscalerOutlook(may_come, has_pools=True)
+
+
+def lasting_limit(state: State, shapes: Iterable[PodShape], spare: int) -> ScaleUpObstacle | None:
+    """Return the limit that leaves too few nodes for these Pods, whether or not idle nodes are removed.
+
+    Idle nodes come while Pods ask for nodes, and go when they stop. A verdict that they change would loop.
+    """
+    pools, idle = pools_after_scale_down(state)
+    found = _first_obstacle(pools, count_pods_without_room(state, shapes, spare, without=idle))
+    return found if found and found.distance is Distance.LIMIT else None
 
 
 def _first_obstacle(pools: Sequence[NodePool], lacking: Mapping[PodShape, int]) -> ScaleUpObstacle | None:
@@ -124,7 +145,8 @@ def nearest_obstacle(
         rest = number - sum(each.pod_capacity(shape) for each in others)
         if first.name in full or first.pod_capacity(shape) < rest:
             return first.limit_obstacle(shape, max(rest, 1))
-        return max(reported, key=lambda each: each.distance, default=None)  # the others are of other pools
+        unnamed = (each for each in reported if not each.pools)
+        return max(unnamed, key=lambda each: each.distance, default=None)  # the others are of other pools
     of_pools = (list(each.obstacles(shape, too_small)) for each in likely)
     nearest = min(of_pools, key=lambda found: [each.distance for each in reversed(found)], default=[])
     if not nearest:

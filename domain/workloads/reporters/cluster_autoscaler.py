@@ -44,10 +44,11 @@ class ScaleUpAnswer(NamedTuple):
     obstacles: tuple[ScaleUpObstacle, ...] = ()
     node: str = ""
     claim: str = ""
+    node_count: int = 1
 
 
 CLUSTER_AUTOSCALER: Final = "Cluster Autoscaler"
-_GROWS: Final = re.compile(r"\{(\S+) (\d+)->(\d+) \(max: \d+\)\}")
+_GROWS: Final = re.compile(r"\{(\S+) (\d{1,9})->(\d{1,9}) \(max: \d+\)\}")
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
 _TAINT: Final = re.compile(r"taint (\{[^}]*\})")
 _CONSUMES: Final = re.compile(r"because it's consuming ProvisioningRequest [^/\s]+/([\w.-]*\w)")
@@ -95,13 +96,11 @@ _OBSTACLES: Final = (
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
     """Parse a Cluster Autoscaler Event into the nodes it adds or why it adds none; None for other Events."""
     if event.reason == "TriggeredScaleUp":
-        groups = [
-            f"{name.rpartition('/')[2]} from {now} to {then} nodes"
-            for name, now, then in _GROWS.findall(event.message)
-        ]
-        return ScaleUpAnswer(
-            CLUSTER_AUTOSCALER, event, f"grows node group {first_few(groups)}" if groups else "adds a node"
-        )
+        grown = _GROWS.findall(event.message)
+        groups = [f"{name.rpartition('/')[2]} from {now} to {then} nodes" for name, now, then in grown]
+        coming = f"grows node group {first_few(groups)}" if groups else "adds a node"
+        count = sum(int(then) - int(now) for _, now, then in grown)
+        return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, coming, node_count=count)
     if event.reason == "FailedScaleUp":
         return ScaleUpAnswer(
             CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),)

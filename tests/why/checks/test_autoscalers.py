@@ -135,3 +135,28 @@ def test_whatif_of_the_same_job_agrees(ganger, name, code, said):
     }
     result = ganger(dump, "whatif", "-f", "-", "-n", "team-ml", "--require-start", stdin=json.dumps(job))
     assert (result.code, said in result.unwrapped) == (code, True), result
+
+
+def test_nodes_that_boot_do_not_count_twice_in_the_limit_to_ask_for(ganger):
+    dump = dump_of("limit-in-a-gang")
+    for each in dump["items"]:
+        if each["kind"] == "Node":
+            del each["metadata"]["labels"]["karpenter.sh/initialized"]
+            each["spec"]["taints"] = [{"key": "node.cilium.io/agent-not-ready", "effect": "NoSchedule"}]
+        elif each["kind"] == "Pod" and each["spec"].pop("nodeName", None):
+            each["status"] = {"phase": "Pending"}
+    assert "gpu to at least 32 " in " ".join(why(ganger, dump)[2])
+
+
+def test_refusal_of_another_pool_is_not_the_cause_once_the_right_pool_is_repaired(ganger):
+    dump = dump_of("pool-taint")
+    for pool in (each for each in dump["items"] if each["kind"] == "NodePool"):
+        pool["spec"]["template"]["spec"]["taints"] = []
+    assert "instance type" not in why(ganger, dump)[1]
+
+
+def test_scale_up_of_cluster_autoscaler_by_several_nodes_is_not_one_node(ganger):
+    dump = dump_of("scale-from-zero")
+    for event in (each for each in dump["items"] if each.get("reason") == "Nominated"):
+        event |= {"reason": "TriggeredScaleUp", "message": "pod triggered scale-up: [{gpu 0->4 (max: 8)}]"}
+    assert why(ganger, dump)[2][0] == "wait until the new nodes are ready"

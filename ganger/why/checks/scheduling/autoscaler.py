@@ -257,7 +257,8 @@ def _no_scale_up_finding(
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
     first = min(coming, key=lambda each: each.said.since)
-    age, nodes = case.now - first.said.since, len({each.claim for each in coming})
+    age = case.now - first.said.since
+    nodes = max(len({each.claim for each in coming}), min(first.node_count, len(coming)))
     pods = describe_pod_count(case, len(coming))
     found = Finding(
         code=Code.SCHEDULING_NODE_COMING,
