@@ -63,6 +63,7 @@ class ObservedPodLife:
     leads_in: str | None = None
     limit_s: int | None = None
     """The shortest of its deadlines, also of its Job and its Workload, which a run does not have."""
+    ends: bool = True
     is_cut: bool = False
     """Whether an eviction from its queue ended it, so that its run time is not known."""
 
@@ -168,7 +169,7 @@ class RecordedJobs:
             return life.pod.run_us
         if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
             return life.ended_us - life.bound_us
-        if not life.pod.spec.ends and (life.ended_us is None or life.is_cut):
+        if not life.ends and (life.ended_us is None or life.is_cut):
             return None
         self.has_estimates = True
         known = (self._medians[each] for each in _similar_pod_keys(life) if each in self._medians)

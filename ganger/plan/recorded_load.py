@@ -16,6 +16,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state import objects
 from ganger.domain.state.deadlines import max_run_seconds
+from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
@@ -168,6 +169,8 @@ class LoadBuilder:
         """Look up a Pod's job and deadline again: objects arrive in any order, so they can change."""
         life.job = self._tracker.row_id_of(life.pod) or life.job
         life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
+        if life.pod.deletion is None:
+            life.ends = ends_by_itself(self._state, life.pod)
 
     def _update_pod_groups(self, life: ObservedPodLife, key: str) -> None:
         life.group, chain = key, self._state.chain_to_root(key)

@@ -115,14 +115,15 @@ class AdmissionComparison:
     def workload_outcomes(self) -> Iterator[WorkloadOutcome]:
         """Yield an outcome for each Workload whose admission or fit differs between the two forks."""
         turns = self._turns
+        changed, without = self._changed.state.member_counts(), self._without.state.member_counts()
         for key, workload in sorted(turns.objects.workloads.items()):
             granted, lost = turns.admitted.get(key), turns.evicted.get(key)
             quota = granted or (
                 workload.reservation if has_quota_reserved(workload) and lost is None else None
             )
             wanted = sum(quota.counts.values()) if quota else 0
-            fits: bool | None = _bound_pod_count(self._changed.state, key) >= wanted
-            if key not in self._differing and fits == (_bound_pod_count(self._without.state, key) >= wanted):
+            fits: bool | None = changed.placed(key) >= wanted
+            if key not in self._differing and fits == (without.placed(key) >= wanted):
                 continue
             because = turns.unknown.get(key, "")
             if quota and key in self._submissions:
@@ -172,7 +173,3 @@ class AdmissionComparison:
 def _member_pods(state: State, key: str) -> list[Pod]:
     members = state.members_of(key)
     return [state.pods[each] for each in (*members.bound, *members.pending, *members.foreign)]
-
-
-def _bound_pod_count(state: State, key: str) -> int:
-    return len(state.members_of(key).bound)

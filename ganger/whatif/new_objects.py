@@ -15,8 +15,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PersistentVolumeClaimAdded, PodDeleted
-from ganger.domain.state.objects import Pod
+from ganger.domain.log.events import PersistentVolumeClaimAdded
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.creation.claim_limits import refused_claims
@@ -36,7 +35,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.as_observed import observed_events_for
-from ganger.why.trial.editing import events_for_read_only_edit
+from ganger.why.trial.editing import events_for_read_only_edit, pod_deleted_event
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -71,7 +70,7 @@ def admit_new_objects(
     pods = [_with_pod_type_meta(each) for each in manifests if not each["metadata"].get("ownerReferences")]
     if checked := [changed.state.pods[_pod_ref(pod).key] for pod in pods[:MAX_SINGLE_PODS]]:
         # They come again, in turn.
-        changed.cluster.append([_pod_deleted_event(each) for each in checked], actor=USER)
+        changed.cluster.append([pod_deleted_event(each) for each in checked], actor=USER)
     gated: list[Manifest] = []
     submissions = [
         _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
@@ -218,7 +217,3 @@ def _with_pod_type_meta(manifest: Manifest) -> Manifest:
 
 def _pod_ref(pod: Manifest) -> Ref:
     return Ref(POD.name, pod["metadata"]["namespace"], pod["metadata"]["name"])
-
-
-def _pod_deleted_event(pod: Pod) -> PodDeleted:
-    return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)

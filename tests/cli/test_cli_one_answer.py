@@ -11,6 +11,7 @@ from ganger.domain.log.events import ObjectGone
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.totals import totals_of
+from ganger.plan.recorded_load import read_load_from_store
 from ganger.why.waiting.by_cause import JobsByCause
 from support.paths import DATA
 from support.questions.asking import answer, case_of
@@ -52,6 +53,13 @@ def test_policy_reserves_a_node_exactly_if_why_says_that_waiting_helps(name, end
         trial = under_gpu_policy(case)
         trial.apply_events([trial.decide(trial.state.queue.entities[TRAIN]).attempt])
         assert (next_hold_decision(trial.state, trial.now, trial.decide) is not None) == ends
+
+
+@pytest.mark.parametrize(("name", "ends"), [("rayjob", True), ("raycluster", False)])
+def test_plan_gives_a_run_time_only_to_the_pods_that_end(name, ends):
+    with case_of(objects_of(name), TRAIN) as case:
+        load = read_load_from_store(case.cluster, None, None)
+    assert {pods.run_us is not None for job in load.jobs for pods in job.pods if pods.node} == {ends}
 
 
 def test_policy_no_longer_expects_a_pod_to_end_once_its_ray_job_is_gone():

@@ -357,7 +357,7 @@ class _JobPlanner:
 
     def _group_update_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
         """Yield an update that gives the only group its Pods' priority, and a minimum that fits the job."""
-        bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
+        bound, minimum = self._state.member_counts().placed(group.key), group.min_count
         if self._is_job and (group.policy == "basic" or self._case.needs_one_pod):
             minimum = bound + self._needed_pod_count(number)
         elif self._is_job and group.foreign and self._job.wanted:

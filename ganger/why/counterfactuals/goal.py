@@ -1,10 +1,7 @@
 """The goal of a change: when it counts as helpful."""
 
-from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.state.member_counts import MemberCounts
-from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 
@@ -36,21 +33,12 @@ class StartGoal(NamedTuple):
             pod = state.pods.get(self.key)
             return pod is not None and pod.bound_to is not None and not pod.terminal
         group = state.groups_of_kind(self.kind).get(self.key)
-        return (
-            group is not None
-            and _count_bound_pods(state, group) > self.bound
-            and state.forest.tree(group).has_minimum(
-                partial(_count_bound_with_followers, state.member_counts())
-            )
+        counts, leaves = state.member_counts(), state.leaf_group_keys(self.kind, self.key) if group else ()
+        if group is None or sum(map(counts.bound, leaves)) <= self.bound:
+            return False
+        return state.forest.tree(group).has_minimum(
+            lambda leaf: counts.bound(leaf) + counts.placed_with_followers(leaf) - counts.placed(leaf)
         )
-
-
-def _count_bound_with_followers(counts: MemberCounts, leaf: str) -> int:
-    return counts.bound(leaf) + counts.placed_with_followers(leaf) - counts.placed(leaf)
-
-
-def _count_bound_pods(state: State, group: Group) -> int:
-    return sum(pod.bound_to is not None for pod in state.bound_pods_below(group.kind, group.key))
 
 
 def start_goal_for(state: State, kind: str, key: str) -> StartGoal:

@@ -30,7 +30,6 @@ class RoomShortfall:
         shapes = Counter(pod.spec.shape for pod in pods)
         ((shape, count),) = shapes.most_common(1)
         self._names, self._row, column = usage.columns.names, usage.columns.row, usage.columns.column
-        self.resources = usage.columns.resources
         requests = ((name, min(int(amount), MAX_INT64_AMOUNT)) for name, amount in shape.requests)
         self._asked = {PODS: 1} | {name: amount for name, amount in requests if amount and name in column}
         asked_by_any = [PODS, *(name for each in shapes for name, _ in each.requests if name in column)]

@@ -126,8 +126,7 @@ def _has_ended_pods(state: State, group: Group) -> bool:
 def _created_and_scheduled_counts(state: State, group: Group) -> tuple[int, int]:
     """Return how many members of `group` exist, and how many are on nodes or have started."""
     if group.kind == POD_GROUP:
-        members = state.members_of(group.key)
-        return members.created_count, len(members.bound)
+        return state.member_counts().created(group.key), state.member_counts().placed(group.key)
     children = state.forest.tree(group).children
     return len(children), sum(state.has_minimum(child.group) for child in children)
 
