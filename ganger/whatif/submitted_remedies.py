@@ -32,7 +32,7 @@ from ganger.why.question import findings_with_remedies
 
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
-_RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them) again|, after you delete it")
+_RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them|both) again|, after you delete it")
 
 
 def with_remedies(

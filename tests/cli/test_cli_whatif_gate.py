@@ -109,7 +109,9 @@ def test_require_start_exits_2_if_the_deadline_stops_the_simulation(ask):
     [
         pytest.param(job(pods=3), "in the manifest, set spec.parallelism to 2", id="size"),
         pytest.param(job(suspend=True), "in the manifest, set spec.suspend to false", id="suspended"),
-        pytest.param(job(gpus=9), "in the template of Job train", id="request"),
+        pytest.param(
+            job(gpus=9), "in the template of Job train, if it can run with 8 nvidia.com/gpu", id="request"
+        ),
     ],
 )
 def test_remedy_for_a_submitted_job_is_a_manifest_edit_not_a_command(ask, manifest, change):
@@ -121,7 +123,9 @@ def test_remedy_for_a_submitted_job_is_a_manifest_edit_not_a_command(ask, manife
 
 def test_remedy_for_a_submitted_pod_edits_it_instead_of_recreating_it(ask):
     (told,) = json.loads(ask([pod("p", gpu=9)], "-o", "json").out)["submitted"]
-    assert told["wouldHelp"][0]["change"].endswith("from 9 to 8 in Pod p")
+    assert told["wouldHelp"][0]["change"].endswith(
+        "from 9 to 8 in Pod p, if it can run with 8 nvidia.com/gpu"
+    )
 
 
 def test_whatif_warns_if_the_submitted_job_already_exists(ask):

@@ -217,7 +217,7 @@ def test_lower_request_remedy_is_proved_only_if_all_replicas_fit(tmp_path, nodes
     with case_of(tmp_path, *map(node, nodes), top, old, new, kind="StatefulSet") as case:
         (lower,) = (each for text, each in helps(case).items() if text.startswith("lower the request"))
         assert lower.proved is is_enough
-        assert lower.change.endswith("then delete its Pods that wait")
+        assert lower.change.endswith("then delete its Pods that wait, if it can run with 1 nvidia.com/gpu")
 
 
 def remedy(kind, *lost, proved=True, **fields):
