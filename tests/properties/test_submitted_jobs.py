@@ -20,6 +20,7 @@ from support.suite.rounds import rounds
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
+@example(BusyCluster(820, waiting=2))  # a job is ahead of its second Pod, but not of its first
 def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject, forks=200)
@@ -29,7 +30,15 @@ def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluste
     assert after.findings[0].code == before.findings[0].code
     # `why` also says if the job waits its turn, but gives no outlook if the scheduler disagrees.
     shorter, longer = (before, after) if before.findings[0].agrees is False else (after, before)
-    assert shorter.findings[0].summary in longer.findings[0].summary
+    expected = shorter.findings[0].summary
+    if any(map(starts_only_some_pods, before.would_help[:1])):  # `whatif` counts the jobs ahead of all Pods
+        expected = re.sub(r",? behind (at least )?\d+ jobs?", "", expected)
+    assert expected in longer.findings[0].summary
+
+
+def starts_only_some_pods(remedy):
+    """For a Job without indexes, `why` tests the next Pod, and `whatif` all Pods."""
+    return "which starts some of its Pods" in remedy.change
 
 
 WITHOUT_TEMPLATES = {"Workflow.argoproj.io"}
@@ -50,6 +59,7 @@ def proved_remedy_kinds(told):
 @settings(max_examples=rounds(1, full=4), deadline=None)
 @given(size=st.integers(2, 6), gpus=st.sampled_from([4, 8]), nodes=st.integers(1, 3))
 @example(size=3, gpus=8, nodes=2)
+@example(size=3, gpus=8, nodes=1)
 def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, size, gpus, nodes):
     """The nodes have 8 GPUs each, so arithmetic judges both answers."""
     sample, lacking = SAMPLES[kind](size, gpus), -(-size * gpus // 8) - nodes
@@ -67,7 +77,9 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
         counted = rf"its ({size}|{size - 1} \w+) Pods|its (worker|gpu|executor) Pod "  # all, or but its head
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
-        assert nodes_to_add(after) == nodes_to_add(before) == {lacking}
+        is_in_turn = kind in ("Job.batch", "CronJob.batch") and lacking > 1
+        assert (nodes_to_add(after), nodes_to_add(before)) == ({lacking}, {1 if is_in_turn else lacking})
+        assert is_in_turn == any(starts_only_some_pods(e) for e in before.would_help if e.kind == "addNodes")
         assert proved_remedy_kinds(after) >= proved_remedy_kinds(before) | proved_remedy_kinds(without_pods)
         # No operator runs here. So `why` offers a change of the Pods that an operator composes without proof.
         assert proved_remedy_kinds(after) <= {

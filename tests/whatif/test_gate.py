@@ -49,7 +49,7 @@ def written_with(kind, **of_pods):
 
 @pytest.mark.slow(one_in=7)
 @pytest.mark.parametrize("kind", sorted(SAMPLES.keys() - {OWN_KIND}))
-@settings(max_examples=rounds(1, ci=1, full=6), deadline=None)
+@settings(max_examples=rounds(1, full=6), deadline=None)
 @given(value=VALUES)
 def test_job_with_an_unknown_field_anywhere_is_never_said_to_start(kind, value):
     volumes = {} if kind.startswith("Spark") else {"volumes": [{"name": "shm", "emptyDir": {}}]}

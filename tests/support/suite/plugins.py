@@ -36,6 +36,7 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or "seeded")
 providers._get_local_constants = lambda: providers._local_constants
 
 os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, full=1800)))  # seconds for each test
+os.environ.setdefault("GOGC", "300")  # control planes live for seconds, and need not collect garbage so often
 
 MEMORY = "/dev/shm"
 

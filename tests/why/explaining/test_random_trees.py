@@ -74,7 +74,7 @@ def nodes_of(tree):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(15, ci=40, full=400), deadline=None, phases=[Phase.explicit, Phase.generate])
+@settings(max_examples=rounds(15, full=400), deadline=None, phases=[Phase.explicit, Phase.generate])
 @given(composites(4), st.integers(0, 8), st.integers(0, 100))
 @example(Part(2, [Part(2, 2), Part(2, 1)]), 8, 1)
 @example(Part(2, [Part(2, 2), Part(2, 2)]), 2, 1)
