@@ -21,6 +21,7 @@ from support.suite.rounds import rounds
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
 @example(BusyCluster(820, waiting=2))  # a job is ahead of its second Pod, but not of its first
+@example(BusyCluster(10203, waiting=12))  # the jobs ahead depend on which running job is waited for
 def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject, forks=200)

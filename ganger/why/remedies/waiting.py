@@ -4,6 +4,7 @@ The checks of quota propose the jobs that free enough quota. The search adds tho
 each job that has become needless is left out.
 """
 
+import dataclasses
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
@@ -53,7 +54,12 @@ def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBu
     return Remedy(kind=kind, phrase=(_IN_TURN,)) if runs_in_turn else None
 
 
-def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
+def _jobs_freeing_quota(case: Case, findings: Sequence[Finding]) -> tuple[Ref, ...]:
+    if case.forked_at is not None and queued_workload(case) is not None:
+        from ganger.why.checks.queue.kueue.limits import KueueQuotaCheck
+
+        # On a fork, the check saves this work. But `whatif` must choose the same jobs as `why`.
+        findings = list(KueueQuotaCheck().run(dataclasses.replace(case, forked_at=None)))
     waits = (each for finding in findings for each in finding.remedies if each.kind == Fix.WAIT_FOR_JOBS)
     return tuple(dict.fromkeys(Ref.parse(subject) for each in waits for subject in each.subjects))
 
@@ -67,7 +73,7 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
     def is_enough(jobs: tuple[Ref, ...]) -> bool:
         return not verify_wait_for(jobs).remains
 
-    for_quota = _jobs_freeing_quota(findings)
+    for_quota = _jobs_freeing_quota(case, findings)
     if for_quota and is_enough(for_quota):
         with suppress(BudgetExhausted):  # then the longer list, which is tested, stands
             for_quota = minimal_subset(for_quota, is_enough, len(for_quota)) or for_quota
