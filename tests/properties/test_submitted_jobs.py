@@ -22,6 +22,7 @@ from support.suite.rounds import rounds
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
 @example(BusyCluster(820, waiting=2))  # a job is ahead of its second Pod, but not of its first
 @example(BusyCluster(10203, waiting=12))  # the jobs ahead depend on which running job is waited for
+@example(BusyCluster(158, waiting=2))
 def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject, forks=200)
@@ -31,15 +32,11 @@ def test_whatif_of_newest_waiting_job_gives_same_verdict_and_cause_as_why(cluste
     assert after.findings[0].code == before.findings[0].code
     # `why` also says if the job waits its turn, but gives no outlook if the scheduler disagrees.
     shorter, longer = (before, after) if before.findings[0].agrees is False else (after, before)
-    expected = shorter.findings[0].summary
-    if any(map(starts_only_some_pods, before.would_help[:1])):  # `whatif` counts the jobs ahead of all Pods
-        expected = re.sub(r",? behind (at least )?\d+ jobs?", "", expected)
-    assert expected in longer.findings[0].summary
-
-
-def starts_only_some_pods(remedy):
-    """For a Job without indexes, `why` tests the next Pod, and `whatif` all Pods."""
-    return "which starts some of its Pods" in remedy.change
+    part, whole = (each.findings[0].summary for each in (shorter, longer))
+    if not job.is_gang and job.pods > 1 and before.findings[0].stage == "scheduling":
+        # `why` counts the jobs ahead of such a Job's next Pod, and `whatif` those ahead of all its Pods.
+        part, whole = (re.sub(r",? behind (at least )?\d+ jobs?", "", each) for each in (part, whole))
+    assert part in whole
 
 
 WITHOUT_TEMPLATES = {"Workflow.argoproj.io"}
@@ -78,9 +75,10 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
         counted = rf"its ({size}|{size - 1} \w+) Pods|its (worker|gpu|executor) Pod "  # all, or but its head
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
+        # For a Job without indexes, `why` tests the next Pod, and `whatif` all Pods.
         is_in_turn = kind in ("Job.batch", "CronJob.batch") and lacking > 1
         assert (nodes_to_add(after), nodes_to_add(before)) == ({lacking}, {1 if is_in_turn else lacking})
-        assert is_in_turn == any(starts_only_some_pods(e) for e in before.would_help if e.kind == "addNodes")
+        assert is_in_turn == any("starts some" in e.change for e in before.would_help if e.kind == "addNodes")
         assert proved_remedy_kinds(after) >= proved_remedy_kinds(before) | proved_remedy_kinds(without_pods)
         # No operator runs here. So `why` offers a change of the Pods that an operator composes without proof.
         assert proved_remedy_kinds(after) <= {
