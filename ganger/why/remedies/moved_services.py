@@ -1,6 +1,6 @@
 """The remedy that moves a few Pods of services out of a job's way, to nodes that it names."""
 
-from collections.abc import Sequence
+from functools import cache
 from typing import Final
 
 from ganger.domain.findings.edits import DeleteObject, Edit, PutObject
@@ -29,7 +29,8 @@ def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: Sear
     if len(jobs) > _MOST_MOVED or any(job.kind != "Deployment" for job in jobs):
         return None
 
-    def nodes_of_job_without(keys: Sequence[str]) -> set[str]:
+    @cache
+    def nodes_of_job_without(keys: tuple[str, ...]) -> set[str]:
         budget.spend()
         after = later.after_edits([DeleteObject(POD.name, key) for key in keys])
         plan = None if after is None else plan_job_with_all_pods(after)

@@ -30,7 +30,7 @@ from ganger.why.checks.queue.kueue.more_quota import (
     contradicted_labels,
     kueue_quota_remedies,
     lacking_resources,
-    total_request_of_job,
+    request_of_workload,
     workloads_above_threshold,
 )
 from ganger.why.checks.queue.kueue.remedies import (
@@ -217,7 +217,7 @@ def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: s
 
 def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
     resource = short.pair.resource
-    own = total_request_of_job(queued, queue, short) // (1 + len(queued.waiting_siblings))
+    own = request_of_workload(queued, queue, short)
     needs = f"it needs {format_amount(resource, own)} {resource}"
     if own < (whole := total_request(queued.workload.pod_sets, resource)):
         needs += f" here, and {format_amount(resource, whole)} in all"
@@ -444,8 +444,7 @@ def _with_jobs_to_wait_for(queued: QueuedWorkload, queue: ClusterQueue, finding:
         list(filter(None, map(lacking_resources, queued.failed_flavor_attempts))),
     )
     lacking = [each for short in flavors for each in short]
-    workloads = 1 + len(queued.waiting_siblings)
-    needed = {each.pair: total_request_of_job(queued, queue, each) // workloads for each in lacking}
+    needed = {each.pair: request_of_workload(queued, queue, each) for each in lacking}
     holders = {holder.key: holder for each in lacking for holder in queued.other_quota_users(each)}
     for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
         for other in tree.queues_under(each.limit.node) if each.limit else ():

@@ -54,7 +54,7 @@ def _raise_limit_remedies(
     limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
     for each in short:
         limit = tree.tightest_limit(queue.node, each.pair)
-        request = total_request_of_job(queued, queue, each)
+        request = request_of_workload(queued, queue, each) * (1 + len(queued.waiting_siblings))
         if is_too_large and request <= each.most:
             continue
         lacking[each.pair] = (
@@ -86,8 +86,8 @@ def _needed_quota_increase(tree: QuotaTree, queue: ClusterQueue, pair: FlavorRes
     return request - free + max(0, beyond)
 
 
-def total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
-    """Return the job's total request for a resource, including its other waiting Workloads.
+def request_of_workload(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
+    """Return what one Workload of the job requests of a resource.
 
     Later pod sets count too if the resource has only one flavor, or all pod sets select the same nodes.
     """
@@ -96,7 +96,7 @@ def total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: Res
     if len(choices) == 1 or [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
         fixed = (each for each in queued.workload.pod_sets if each.min_count is None)
         own = max(own, total_request(fixed, resource))
-    return own * (1 + len(queued.waiting_siblings))
+    return own
 
 
 def workloads_above_threshold(
