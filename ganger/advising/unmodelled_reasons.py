@@ -5,6 +5,11 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from ganger.advising.unread_kinds import needs_devices, unread_kinds_needed_by
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.describing.rejection_reasons import (
+    REASONS_PREFIX,
+    parse_reason_counts,
+    to_kube_scheduler_format,
+)
 from ganger.domain.kube.kinds import (
     CSI_DRIVER,
     CSI_NODE,
@@ -31,8 +36,6 @@ from ganger.domain.workloads.controllers.unlisted_capacity import (
     allocatable_resource_names,
     scheduler_resource_pairs,
 )
-
-_REASONS_PREFIX = "nodes are available: "
 
 _LATE_PLUGIN_FAILURE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plugin "[^"]*"')
 """The scheduler has found a node too, and a later step has failed."""
@@ -162,7 +165,7 @@ def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     }
     phrases -= {insufficient_text(""), _CLAIM_PREFIX}
     sanitized = []
-    for count, reason in _parse_reason_counts(_to_kube_scheduler_format(message)):
+    for count, reason in parse_reason_counts(to_kube_scheduler_format(message)):
         if _CLAIM_NOT_FOUND.fullmatch(reason):
             sanitized.append("persistentvolumeclaim not found")
         elif phrase := max(filter(reason.startswith, phrases), key=len, default=""):
@@ -170,12 +173,6 @@ def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
         else:
             return []
     return sanitized
-
-
-def _to_kube_scheduler_format(message: str) -> str:
-    """Rewrite a Volcano or KAI message about unavailable nodes in kube-scheduler's format."""
-    message = re.sub("nodes are unavailable: |enough resources were found: ", _REASONS_PREFIX, message)
-    return re.sub(r"\.? ?\n(?=\d+ )", ", ", message)
 
 
 def unread_kinds_for_reason(state: State, reason: str) -> list[Kind]:
@@ -199,21 +196,13 @@ def unmodelled_reasons(messages: Iterable[str]) -> tuple[str, ...]:
 def _unmodelled_reasons_in(message: str) -> Iterator[str]:
     if step := _LATE_PLUGIN_FAILURE.search(message):
         yield f"{step[0]} failed"
-    if _REASONS_PREFIX not in message and _EXTENDER_FAILURE.search(message):
+    if REASONS_PREFIX not in message and _EXTENDER_FAILURE.search(message):
         yield "a scheduler extender failed"
     yield from (
         count + reason
-        for count, reason in _parse_reason_counts(message)
+        for count, reason in parse_reason_counts(message)
         if not reason.startswith(_JUDGED_PREFIXES)
     )
-
-
-def _parse_reason_counts(message: str) -> Iterator[tuple[str, str]]:
-    """Yield pairs like `("2 ", "Insufficient cpu")` from a scheduler message. The count may be empty."""
-    _, found, rest = message.partition(_REASONS_PREFIX)
-    for item in rest.partition(". ")[0].removesuffix(".").split(", ") if found else ():
-        count, space, reason = item.partition(" ")
-        yield (count + space, reason) if count.isdecimal() else ("", item)
 
 
 def classify_reason(reason: str) -> CauseKind:
