@@ -106,9 +106,9 @@ def remedy_sources(checkout: Path) -> list[str]:
 
 
 def remedy_kinds(checkout: Path) -> set[str]:
-    """Return the words that are passed as `kind` to Remedy, or to a function that returns remedies."""
+    """Return the words that name a RemedyKind, or are the `kind` in a call that returns remedies."""
     nodes = [node for text in remedy_sources(checkout) for node in ast.walk(ast.parse(text))]
-    positions, constants = {"Remedy": 0}, {}
+    positions, constants = {"Remedy": 0, "RemedyKind": 0}, {}
     for node in nodes:
         match node:
             case ast.FunctionDef(returns=ast.expr()) if "Remedy" in ast.unparse(node.returns):
