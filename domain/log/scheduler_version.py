@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.4.0"
-RULES = 6
+RULES = 7
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -25,6 +25,7 @@ RULES = 6
    A job that loses Pods keeps its room, its wait and the pause of its preemption.
 6: on Kubernetes 1.38, preemption respects a PodDisruptionBudget with an empty selector.
    Under the policy `gpu`, the declaration of its kind says whether a job's Pods end.
+7: the members of a PodGroup are tried by priority first, under both policies.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

@@ -94,12 +94,12 @@ class GroupToTry(NamedTuple):
 def sorted_pending_pods(state: State, leaf: Tree) -> list[Pod]:
     """The pending Pods of a PodGroup, in the order in which they are tried.
 
-    Under the policy `gpu`, those with the most GPUs are first, unless a Pod has a required affinity:
-    it may need an earlier member beside it.
+    Under the policy `gpu`, the Pods with the most GPUs are first within each priority, unless a Pod has a
+    required affinity: it may need an earlier member beside it.
     """
     pods = sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_member_sort_key)
     if state.policy is not None and not any(_has_required_affinity(pod) for pod in pods):
-        pods.sort(key=state.gpus_of, reverse=True)
+        pods.sort(key=lambda pod: (-pod.spec.priority, -state.gpus_of(pod)))
     return pods
 
 
@@ -107,9 +107,12 @@ def _has_required_affinity(pod: Pod) -> bool:
     return (terms := pod.spec.peer.terms) is not None and bool(terms.affinity)
 
 
-def _member_sort_key(pod: Pod) -> tuple[int, int, int, str]:
-    """Return the key that orders a group's Pods: most failed attempts first, then oldest first."""
-    return (-pod.attempts, pod.queued_us, pod.arrival, pod.key)
+def _member_sort_key(pod: Pod) -> tuple[int, int, int, int, str]:
+    """Return the key that orders a group's Pods: highest priority, then most failed attempts, then oldest.
+
+    Source: kube-scheduler, PodGroupMemberPodsOrderingFunc.
+    """
+    return (-pod.spec.priority, -pod.attempts, pod.queued_us, pod.arrival, pod.key)
 
 
 def pods_to_try(state: State, entity: Entity) -> list[Pod]:

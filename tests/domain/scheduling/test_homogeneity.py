@@ -78,8 +78,8 @@ def member(name: str, **spec: object) -> dict:
         ),
         pytest.param(
             [group("g", 1), member("a", priority=3), member("b", priority=4)],
-            priority_error(3, 0),
-            id="the first",
+            priority_error(4, 0),
+            id="the first that is tried",
         ),
     ],
 )

@@ -281,7 +281,7 @@ class Model:
 
     def queued(self, entity: str) -> list[Pod]:
         """The waiting pods of the entity in the order in which they are tried: PodGroup by PodGroup as the
-        tree has them, then more attempts first, then who entered the queue earlier, then arrival, then name.
+        tree has them, then higher priority, more attempts, earlier entry into the queue, arrival, and name.
         """
         pods = [pod for pod in self.pods.values() if self._is_queued(pod) and self.entity_of(pod) == entity]
         leaves = [leaf.key for leaf in self._bare_tree(entity).leaves()] if entity in self.entities else []
@@ -289,6 +289,7 @@ class Model:
             pods,
             key=lambda pod: (
                 leaves.index(pod.group) if pod.group in leaves else 0,
+                -priority_of(pod.manifest),
                 -pod.attempts,
                 pod.entered_at,
                 pod.arrival,
