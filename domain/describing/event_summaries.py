@@ -7,6 +7,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.describing.changed_fields import claim_binding_status_fields
+from ganger.domain.describing.rejection_reasons import GANG_REJECTED, NO_REASON, attempt_reasons
 from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.devices.allocations import parse_allocation
 from ganger.domain.kube.resources import to_quantity
@@ -249,11 +250,22 @@ def describe_attempt_result(
         return f"{text}, {placed} placed" if findings.groups else text
     if not findings.groups:
         return f"{text}: {findings.shapes[0].message}{again}" if findings.shapes else text + again
-    message = next((group.message for group in findings.groups if group.group == subject), None)
-    text = f"{text}: {findings.groups[0].message if message is None else message}{again}"
+    text = f"{text}: {describe_failure(findings, subject)}{again}"
     if subject.startswith("Pod/") and attempt.outcome in ("unschedulable", "waitingOnPreemption"):
         return f"{text}; {describe_member_outcome(findings, subject.partition('/')[2])}"
     return text
+
+
+def describe_failure(findings: ev.GroupAttempted, subject: str) -> str:
+    """Return Kubernetes' message of a failed attempt for `subject`, after the reasons that it leaves out."""
+    if not findings.groups:
+        return findings.shapes[0].message if findings.shapes else NO_REASON
+    group = next((group for group in findings.groups if group.group == subject), findings.groups[0])
+    if findings.outcome == "error":
+        return group.message
+    reasons = [each for each in attempt_reasons(findings) if each not in (GANG_REJECTED, NO_REASON)]
+    missing = ", ".join(reason for reason in reasons if reason not in group.message)
+    return "; ".join(filter(None, (missing, group.message)))
 
 
 def describe_advice(advice: ev.Advised) -> str:

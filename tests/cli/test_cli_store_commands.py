@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 import pytest
 import yaml
 
-from ganger.domain.log.events import PodBound
+from ganger.domain.log.events import PodBound, SchedulerConfigured
 from ganger.store.schema_revision import REVISION
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import composite, group, node, pod
@@ -352,6 +352,21 @@ def test_run_until_settled_binds_and_finishes_pods_in_virtual_time(folder: Path,
     assert ganger("run", "--until-settled").out == ""
 
 
+def test_run_and_history_give_the_reason_of_a_repeated_attempt(folder: Path, ganger: Ganger) -> None:
+    running = pod("runs", cpu="8", annotations={"ganger.dev/run-seconds": "20"})
+    world = MemoryCluster(folder).apply(node("n1"), running).apply(*group_with_pods("waits", 1, [2]))
+    world.cluster.append([SchedulerConfigured(retry="byClock")], actor="test")
+    world.store.close()
+
+    _, *rejected, started = ganger("run", "--until-settled", "--virtual-time").out.splitlines()
+
+    assert started.endswith("waits scheduled: 1 bound")
+    assert all("unschedulable: Insufficient cpu; minCount" in line for line in rejected)
+    history = ganger.out("history", "pg/waits", "--type", "GroupAttempted")
+    assert "same result as" in history
+    assert history.count("Insufficient cpu") == len(rejected)
+
+
 def test_run_prints_why_a_composite_pod_group_is_unschedulable(folder: Path, ganger: Ganger) -> None:
     MemoryCluster(folder).apply(
         node("n1", cpu="1"), composite("job", 1), *group_with_pods("g", 1, [2], parent="job")
@@ -362,7 +377,7 @@ def test_run_prints_why_a_composite_pod_group_is_unschedulable(folder: Path, gan
     needs = "minGroupCount (1) cannot be satisfied: 0 scheduled, 0 remaining"
     (line,) = result.out.splitlines()
     assert line.split(" ", 1)[1] == (
-        f"CompositePodGroup/default/job unschedulable: {WRAP}{needs}{NO_VICTIMS}"
+        f"CompositePodGroup/default/job unschedulable: Insufficient cpu; {WRAP}{needs}{NO_VICTIMS}"
     )
     assert ganger("why", "cpg/job").code == 1
     assert ganger("why", "cpg/no-such").code == 2

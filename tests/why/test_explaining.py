@@ -199,7 +199,8 @@ def summaries_of(live: Live, subject: str) -> list[tuple[int, str]]:
 
 
 REFUSED = (
-    "attempt 1: Unschedulable: minCount (2) cannot be satisfied: 1 scheduled, 0 remaining, "
+    "attempt 1: Unschedulable: Insufficient nvidia.com/gpu; "
+    "minCount (2) cannot be satisfied: 1 scheduled, 0 remaining, "
     "pod group preemption: No preemption victims found for incoming preemptor"
 )
 

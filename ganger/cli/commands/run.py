@@ -1,6 +1,6 @@
 """`ganger run`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import click
 
@@ -45,9 +45,9 @@ def _run_simulated_scheduler(
         elif due is None and until_settled:
             ending.request()
 
-    def print_attempts(state: State, events: Sequence[Event]) -> None:
+    def print_attempts(_: State, events: Sequence[Event]) -> None:
         try:
-            _print_attempts(state, events)
+            _print_attempts(events, cluster.event)
         except OSError as error:  # the reader of the output is gone
             ending.request(error)
 
@@ -82,7 +82,7 @@ def _run_simulated_scheduler(
         )
 
 
-def _print_attempts(state: State, events: Sequence[Event]) -> None:
+def _print_attempts(events: Sequence[Event], event_at: Callable[[int], Event]) -> None:
     lines = []
     bound = assumed = 0
     for event in reversed(events):  # an attempt comes before its bindings
@@ -92,11 +92,7 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
             assumed += 1
         elif isinstance(event.payload, GroupAttempted):
             attempt = event.payload
-            detail = (
-                f"{bound} bound"
-                if attempt.outcome == "scheduled"
-                else _unschedulable_message(state, attempt.entity)
-            )
+            detail = f"{bound} bound" if attempt.outcome == "scheduled" else _failure_text(attempt, event_at)
             if assumed:
                 detail += f", {assumed} waiting for volumes or devices"
             lines.append(f"{event.position} {attempt.entity} {attempt.outcome}: {detail}")
@@ -105,8 +101,9 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
         print(escape_to_one_line(line), flush=True)
 
 
-def _unschedulable_message(state: State, entity: str) -> str:
-    """Return the message of the scheduling condition of a Pod or group that was not scheduled."""
-    kind, _, key = entity.partition("/")
-    record = state.pods.get(key) if kind == "Pod" else state.group_of(entity)
-    return (record and record.condition and record.condition.message) or "no reason given"
+def _failure_text(attempt: GroupAttempted, event_at: Callable[[int], Event]) -> str:
+    from ganger.domain.describing.event_summaries import describe_failure
+    from ganger.history.history import require_attempt_payload
+
+    findings = attempt if attempt.same_as is None else require_attempt_payload(event_at(attempt.same_as))
+    return describe_failure(findings, attempt.entity)
