@@ -12,6 +12,7 @@ from starlette.exceptions import HTTPException
 
 from ganger.api.replies import json_reply
 from ganger.domain.errors import BadRequest, GangerError, NotFound, Refused
+from ganger.domain.kube.kinds import KINDS
 from ganger.worker.error_status import http_status_code, status_body
 
 log = logging.getLogger("ganger.api")
@@ -79,8 +80,25 @@ def pydantic_error_to_bad_request(field: str, found: Mapping[str, Any]) -> BadRe
     return bad_value_error(field, found["input"], found["msg"].replace("Input should be", "must be"))
 
 
-def unknown_route_error() -> NotFound:
+def unknown_route_error(path: str = "") -> NotFound:
+    """Return the error for a path without a route. If only its API version is wrong, name the served ones."""
+    match path.split("/")[1:]:
+        case ["apis", group, version, "namespaces", _, *rest] | ["apis", group, version, *rest] if group:
+            if hint := _served_versions_hint(group, version, next(iter(rest), None)):
+                return NotFound(f"{_NO_ROUTE}: {hint}")
     return NotFound(_NO_ROUTE)
+
+
+def _served_versions_hint(group: str, version: str, plural: str | None) -> str | None:
+    """Name the versions of a resource, or of its whole group; None if it is unknown or has `version`."""
+    kinds = [kind for kind in KINDS if kind.group == group and plural in (None, kind.plural)]
+    if not kinds or any(version in kind.versions for kind in kinds):
+        return None
+    served = ", ".join(f"{kind.plural} in {' and '.join(kind.versions)}" for kind in kinds)
+    hint = f"of {group}, it serves {served}"
+    if any(version in kind.converted for kind in kinds):
+        hint += f"; `ganger apply -f FILE` converts objects of {version}"
+    return hint
 
 
 def wrong_method_error() -> MethodNotAllowed:
@@ -120,7 +138,7 @@ async def _handle_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     match error.status_code:
         case 404:
-            return error_response(unknown_route_error())
+            return error_response(unknown_route_error(request.scope["path"]))
         case 405:
             reply = error_response(wrong_method_error())
             reply.headers.update(error.headers or {})

@@ -98,7 +98,7 @@ class AuthGuard:
                 if scope["method"] in methods:
                     return path, match.groupdict()
                 is_known = True
-        raise wrong_method_error() if is_known else unknown_route_error()
+        raise wrong_method_error() if is_known else unknown_route_error(scope["path"])
 
     def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
         access = _authenticate_request(authority, request)

@@ -63,7 +63,7 @@ async def group_resources(group: str, version: str) -> Response:
     """Each resource with its verbs."""
     found = _api_resource_list(f"{group}/{version}")
     if not found["resources"]:
-        raise unknown_route_error()
+        raise unknown_route_error(f"/apis/{group}/{version}")
     return json_reply(found)
 
 

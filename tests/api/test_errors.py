@@ -37,6 +37,31 @@ def test_unknown_route_returns_404_and_wrong_method_405(
     assert api.refused(method, path) == expected
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "served"),
+    [
+        ("GET", "v1alpha1/podgroups", "podgroups in v1beta1 and v1alpha3"),
+        ("GET", "v1beta1/priorityclasses/high", "priorityclasses in v1"),
+        (
+            "POST",
+            "v1alpha1/namespaces/default/workloads",
+            "workloads in v1beta1 and v1alpha3; `ganger apply -f FILE` converts objects of v1alpha1",
+        ),
+        (
+            "GET",
+            "v1alpha1",
+            "podgroups in v1beta1 and v1alpha3, compositepodgroups in v1alpha3, workloads in v1beta1 and "
+            "v1alpha3, priorityclasses in v1; `ganger apply -f FILE` converts objects of v1alpha1",
+        ),
+    ],
+)
+def test_request_for_another_api_version_names_the_served_versions(
+    api: Api, method: str, path: str, served: str
+) -> None:
+    message = f"{_NO_ROUTE}: of scheduling.k8s.io, it serves {served}"
+    assert api.refused(method, f"/apis/scheduling.k8s.io/{path}") == (404, "NotFound", message)
+
+
 def test_405_response_lists_valid_methods_in_the_allow_header(api: Api) -> None:
     assert api.client.patch(f"{GANGER_V1}/queue").headers["allow"] == "GET"
 
