@@ -90,7 +90,7 @@ class AccessPolicy:
     def check_writable(self) -> None:
         """Raise Forbidden if the server must not write."""
         if self.read_only:
-            raise Forbidden("forbidden: this server changes nothing: it runs with --read-only")
+            raise Forbidden("forbidden: this server changes nothing: it runs with --read-only or -f")
 
 
 class UserAccess:

@@ -1,6 +1,7 @@
 """The clusters that this server serves. Each is opened with the first request for it."""
 
 import asyncio
+import logging
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,8 @@ from ganger.api.monitoring.metrics import Metrics
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
@@ -38,6 +41,11 @@ WRITERS: Final = 8
 
 OPENERS: Final = 4
 """Threads that open clusters. Checking a long log takes minutes, which must not delay other answers."""
+
+LONG_REST_US: Final = 86_400 * SECOND
+"""A simulated log whose last event is older may be an incident that the user only wants to read."""
+
+log = logging.getLogger("ganger.server")
 
 
 @dataclass(frozen=True)
@@ -88,6 +96,7 @@ class Clusters:
         self.is_saved = saved is not None
         self.metrics = Metrics()
         self._clock = clock
+        self._schedules = work
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
@@ -169,6 +178,8 @@ class Clusters:
         cluster = Cluster.open(self.store, name, clock=self._clock())
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
             raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
+        if self._schedules:
+            _warn_if_log_has_rested(cluster)
         return cluster
 
     def _start_serving(self, cluster: Cluster) -> ServedCluster:
@@ -192,6 +203,22 @@ class Clusters:
     def _create_worker(self, name: str) -> Worker:
         cluster = self.open(name).cluster
         return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.make_attempt_time_observer(cluster))
+
+
+def _warn_if_log_has_rested(cluster: Cluster) -> None:
+    """Warn that an old simulated log will continue at today's time, which lengthens all its waits."""
+    state = cluster.state
+    if state.position == 0 or state.observed is not None:
+        return
+    rest_us = cluster.clock.now() - state.at
+    if rest_us > LONG_REST_US:
+        log.warning(
+            "the last event of cluster %s, at position %d, is %s old. This server continues the simulation at"
+            " today's time, which can add events to the log. To only read, give --read-only or -f FILE",
+            cluster.log.stream,
+            state.position,
+            format_duration(rest_us),
+        )
 
 
 async def _get_clusters(request: Request) -> Clusters:

@@ -108,7 +108,10 @@ def _run_server(
         if scheduler is not None:
             register_scheduler_metrics(clusters.metrics, scheduler)
         url = listener_url(listener, tls=options.tls_cert is not None)
-        log.info("serving cluster %s of %s at %s", clusters.default, clusters.store.where, url)
+        if clusters.is_saved:
+            log.info("serving the saved cluster, read-only, at %s", url)
+        else:
+            log.info("serving cluster %s of %s at %s", clusters.default, clusters.store.where, url)
         server = _Server(clusters, endpoint, signals)
         _freeze_gc()
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:

@@ -61,7 +61,7 @@ def main() -> int:
     print(
         "\nAll checks passed. Try next:\n"
         f"  .venv/bin/ganger --store {STORE} replay  # decides all again, and compares\n"
-        f"  .venv/bin/ganger --store {STORE} serve"
+        f"  .venv/bin/ganger --store {STORE} serve --read-only"
         f"  # open http://127.0.0.1:8470/ui?at={at_first}, when the wait began"
     )
     report = ("report", "--by", "size")

@@ -172,6 +172,19 @@ kinds_option: Decorator = click.option(
 )
 
 
+def saved_files_option(*names: str) -> Decorator:
+    """Return the option for the files of a saved cluster, which the command gets as `sources`."""
+    return click.option(
+        *names,
+        "sources",
+        type=click.Path(path_type=Path),
+        metavar="FILE|-",
+        multiple=True,
+        help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
+        "support bundle, a recorded watch, or an audit log; can be repeated. Or one SQLite store.",
+    )
+
+
 def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
     """Return a decorator that adds `--context`, `--kubeconfig`, `--kinds` and an option for dump files."""
 
@@ -193,21 +206,7 @@ def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
                 _set_observed_namespace(options["namespace"])
             return command(*args, **_default_to_context_namespace(options))
 
-        for option in (
-            kinds_option,
-            kubeconfig_option,
-            context_option,
-            click.option(
-                *names,
-                files,
-                "sources",
-                type=click.Path(path_type=Path),
-                metavar="FILE|-",
-                multiple=True,
-                help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
-                "support bundle, a recorded watch, or an audit log; can be repeated. Or one SQLite store.",
-            ),
-        ):
+        for option in (kinds_option, kubeconfig_option, context_option, saved_files_option(*names, files)):
             apply_source_options = option(apply_source_options)
         return cast(Command, apply_source_options)
 

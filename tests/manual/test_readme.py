@@ -71,8 +71,7 @@ def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: P
     done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path, venv)
 
     assert done.returncode == 0, done.stderr
-    imported, *history = done.stdout.splitlines()
-    assert imported.startswith("41 ")
+    history = done.stdout.splitlines()
     items = json.loads("".join(history))["items"]
     assert [item["type"] for item in items] == ["PodGroupAdded", "PodAdded", "GroupAttempted"]
     assert [finding["code"] for finding in items[-1]["findings"]] == ["scheduling.resources"]

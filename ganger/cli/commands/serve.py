@@ -1,6 +1,6 @@
 """`ganger serve`, and the options of every command that serves."""
 
-from dataclasses import fields
+from dataclasses import fields, replace
 from functools import wraps
 from pathlib import Path
 from typing import Any, cast
@@ -10,7 +10,8 @@ import click
 from ganger.api.auth.server_options import KUBERNETES, ServerOptions
 from ganger.cli import options
 from ganger.cli.options import Command
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, is_store_file, pass_settings
+from ganger.cli.stop_signals import signals_as_interrupt
 
 _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
 
@@ -71,22 +72,52 @@ def serve_options(command: Command) -> Command:
 
 
 @click.command()
+@options.saved_files_option("-f", "--from")
+@options.kinds_option
 @serve_options
 @click.option("--context", metavar="NAME", help="The kubeconfig context that `--auth kubernetes` asks.")
 @options.kubeconfig_option
 @click.option("--no-worker", is_flag=True, help="Do not run the scheduler; another process does.")
 @pass_settings
 def command(
-    settings: Settings, serving: ServerOptions, context: str | None, kubeconfig: Path | None, no_worker: bool
+    settings: Settings,
+    serving: ServerOptions,
+    sources: tuple[Path, ...],
+    context: str | None,
+    kubeconfig: Path | None,
+    no_worker: bool,
 ) -> int:
     """Serve the HTTP API and the web page of a store, and schedule its simulated clusters.
 
     kubectl works with this server. /ganger/v1 has the API of ganger, /docs describes all paths, /ui is the
     web page. First the server checks the hash chain of the log.
+
+    A simulated cluster continues at today's time, which adds events to its log. To change nothing, give
+    --read-only, or -f with a file such as an exported log. Unless that file is a store, the clock stays at
+    the end of the file.
     """
     from ganger.api.server import bind_port_and_load_auth, serve
 
     if (context or kubeconfig) and serving.auth != KUBERNETES:
         raise click.UsageError("--context and --kubeconfig are only for --auth kubernetes")
+    if sources:
+        serving = replace(serving, read_only=True)
+        if not is_store_file(sources):
+            _serve_saved_files(sources, serving, settings)
+            return 0
+        settings = replace(settings, store=str(sources[0]))
     with bind_port_and_load_auth(serving, settings.cluster) as endpoint:
         return serve(settings.store, settings.cluster, endpoint, worker=not no_worker)
+
+
+def _serve_saved_files(files: tuple[Path, ...], serving: ServerOptions, settings: Settings) -> None:
+    """Read `files` into a temporary store, and serve that store until SIGTERM or SIGINT."""
+    from ganger.api.server import bind_port_and_load_auth, serve_saved_cluster
+    from ganger.cli.observing import open_saved_or_running_cluster
+
+    with (
+        signals_as_interrupt(),
+        bind_port_and_load_auth(serving, DEFAULT_CLUSTER) as endpoint,
+        open_saved_or_running_cluster(ObservedCluster(files), settings.declarations) as cluster,
+    ):
+        serve_saved_cluster(cluster, endpoint)

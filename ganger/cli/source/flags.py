@@ -71,7 +71,7 @@ def _wrap_with_store_options(
                 _validate_store_option(context, field, value, store_options)
                 store_options[field] = value
         if store_options:
-            if name not in _WITH_STORE_AND_CONTEXT:
+            if name not in _WITH_STORE_AND_CONTEXT or options.get("sources"):
                 _reject_source_conflict(context, store_options, options)
             settings: Settings = context.obj
             # As before the command, a store replaces the cluster that `kubectl ganger` asks by default.
