@@ -11,6 +11,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ganger.domain.errors import GangerError as GangerError
     from ganger.history.log_pages import LogPage as LogPage
+    from ganger.history.rejections import RejectionCounts as RejectionCounts
+    from ganger.history.rejections import RejectionPage as RejectionPage
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.replay.replay import ReplayResult as ReplayResult
@@ -24,6 +26,8 @@ _MODULES = {
     "GangerError": "ganger.domain.errors",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
+    "RejectionCounts": "ganger.history.rejections",
+    "RejectionPage": "ganger.history.rejections",
     "ReplayResult": "ganger.replay.replay",
     "Report": "ganger.report.totals",
     "StoryPage": "ganger.why.story.items",

@@ -32,7 +32,10 @@ READ_ONLY_POSTS: Final = frozenset({f"{_API_ROOT}/whatif", f"{_API_ROOT}/replay"
 
 READER_PATHS: Final = (
     _UI_RIGHT.path,
-    *(f"{_API_ROOT}/{name}" for name in "queue quota report timeline attempts diff log config why".split()),
+    *(
+        f"{_API_ROOT}/{name}"
+        for name in "queue quota report timeline attempts rejections diff log config why".split()
+    ),
 )
 """The non-resource URLs for readers of single namespaces. Their answers name only what the user sees."""
 
@@ -62,7 +65,8 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
             for subresource in ("why", "history", "map", "whatif")
         },
         **{
-            f"GET {_API_ROOT}/{name}": partial(_path_and_namespace_rights, name) for name in ("why", "report")
+            f"GET {_API_ROOT}/{name}": partial(_path_and_namespace_rights, name)
+            for name in ("why", "report", "rejections")
         },
         **{
             f"GET {_API_ROOT}/{_IN_NAMESPACE}/{each}": partial(_job_or_object_rights, [each])

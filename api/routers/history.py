@@ -87,7 +87,7 @@ def history(
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
     if find_kind(kind) is None:
-        ref = _find_job(served.cluster, kind, namespace, name)
+        ref = find_job(served.cluster, kind, namespace, name)
     else:
         ref = Ref(parse_path_kind(kind, namespaced=True).name, namespace, name)
     return _history_response(request, served.cluster, ref, query, known)
@@ -103,7 +103,7 @@ def history_cluster_wide(
     )
 
 
-def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+def find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     """Return the job of that kind and name, also if only its Pods are left. Raises NotFound."""
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):

@@ -46,6 +46,7 @@ rules:
       - /ganger/v1/log
       - /ganger/v1/queue
       - /ganger/v1/quota
+      - /ganger/v1/rejections
       - /ganger/v1/report
       - /ganger/v1/timeline
       - /ganger/v1/why

@@ -70,6 +70,19 @@ def log_subject_of_job(job: Ref) -> str:
     return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
+def find_root_composites(cluster: Cluster, group: str) -> list[str]:
+    """Return the subjects of the CompositePodGroups at the top of each tree that a group has been in."""
+    roots = []
+    ancestors = [group]
+    for ancestor in ancestors:
+        created = _created_child_groups(cluster.log.history(ancestor))
+        parents = {f"{COMPOSITE_POD_GROUP.name}/{each.parent_key}" for each in created}
+        ancestors += sorted(parents.difference(ancestors))
+        if not parents and Ref.parse(ancestor).kind == COMPOSITE_POD_GROUP.name:
+            roots.append(ancestor)
+    return roots
+
+
 def descendant_group_events(cluster: Cluster, composite: str, until: int) -> Iterator[StoredEvent]:
     """Yield the events of all groups under a CompositePodGroup, and of their Pods, in no order."""
     children: dict[str, set[str]] = {}

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
-from typing import Literal, Self
+from typing import Literal, Self, overload
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import read_configuration
@@ -21,6 +21,7 @@ from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, scope_cluster_read_to_target
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
+from ganger.history.rejections import WHOLE_LIST, RejectionCounts, RejectionFilter, RejectionPage
 from ganger.history.times.moments import parse_duration_us
 from ganger.library.arguments import (
     ManifestSource,
@@ -105,6 +106,53 @@ class OpenedCluster:
         """Return a job's condensed history: one item for each wait, with its length and cause."""
         with self._locked_backend_and_query(name, namespace) as (questions, target):
             return questions.story(target, _parse_period(since, until), newest_first=False, limit=None)
+
+    @overload
+    def rejections(
+        self,
+        name: str | None = None,
+        *,
+        by: None = None,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        reason: str | None = None,
+    ) -> RejectionPage: ...
+
+    @overload
+    def rejections(
+        self,
+        name: str | None = None,
+        *,
+        by: str,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        reason: str | None = None,
+    ) -> RejectionCounts: ...
+
+    def rejections(
+        self,
+        name: str | None = None,
+        *,
+        by: str | None = None,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        reason: str | None = None,
+    ) -> RejectionPage | RejectionCounts:
+        """List the rejections of all namespaces, of one, or of a job, a group or a Pod, oldest first.
+
+        With `by`, which is `reason`, `namespace` or `gang`, count them instead.
+        """
+        with silence_cli_output():
+            period = _parse_period(since, until, may_be_future=True)
+        wanted = RejectionFilter(since=period.since, until=period.until, namespace=namespace, reason=reason)
+        if name is None:
+            with self._locked_backend() as questions:
+                return questions.rejections(None, wanted, by=by, paging=WHOLE_LIST)
+        with self._locked_backend_and_query(name, namespace) as (questions, target):
+            return questions.rejections(target, wanted, by=by, paging=WHOLE_LIST)
 
     def report(
         self,

@@ -27,6 +27,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import HistoryEntry, to_history_entries
+from ganger.history.rejections import Rejection, RejectionCounts, RejectionPage
 from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
@@ -271,6 +272,24 @@ class Client:
             if page.next is None or len(items) == limit:
                 return StoryPage(summary=page.summary, items=tuple(items), next=page.next)
             parameters[cursor] = str(page.next)
+
+    def rejections(self, query: Query, *, newest_first: bool, limit: int | None) -> RejectionPage:
+        """Fetch rejections page by page, up to `limit` items. Raises FromServer."""
+        order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
+        parameters = {**query, "order": order}
+        items: list[Rejection] = []
+        while True:
+            missing = HISTORY_PAGE_SIZE if limit is None else limit - len(items)
+            parameters["limit"] = str(min(HISTORY_PAGE_SIZE, missing))
+            page = self.request("GET", f"{_API_PREFIX}/rejections", RejectionPage, parameters)
+            items += page.items
+            if page.next is None or len(items) == limit:
+                return RejectionPage(items=tuple(items), next=page.next, notes=page.notes)
+            parameters[cursor] = str(page.next)
+
+    def rejection_counts(self, query: Query, *, by: str, limit: int | None) -> RejectionCounts:
+        counts = self.request("GET", f"{_API_PREFIX}/rejections", RejectionCounts, {**query, "by": by})
+        return msgspec.structs.replace(counts, items=counts.items[:limit])
 
     def _iter_events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
         after: int | None = 0

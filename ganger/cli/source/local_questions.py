@@ -1,6 +1,7 @@
 """Questions to a cluster that is open in this process. Each imports only what it needs."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ganger.cli.moments import parse_moment_option, parse_time_option
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     from ganger.cli.source.changes import WhatIfOptions
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
+    from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
     from ganger.report.totals import GroupBy, Report
     from ganger.whatif.whatif import WhatIf
     from ganger.why.answer.explanation import Explanation
@@ -105,6 +107,16 @@ class LocalQuestions:
 
         excerpt = self._history_excerpt_for(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
+
+    def rejections(
+        self, target: NameQuery | None, wanted: "RejectionFilter", *, by: str | None, paging: "Paging"
+    ) -> "RejectionPage | RejectionCounts":
+        """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
+        from ganger.history.rejections import find_rejections
+
+        if target is not None:
+            wanted = replace(wanted, namespace=None, object=self._resolve_history_target(target, None))
+        return find_rejections(self.cluster, wanted, by=by, paging=paging)
 
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""

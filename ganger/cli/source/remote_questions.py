@@ -9,6 +9,7 @@ from ganger.cli.source.client import Client
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.history.history import HistoryEntry
+from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
@@ -54,6 +55,19 @@ class RemoteQuestions:
         return self._client.story(
             *_parse_kind_namespace_name(target), query, newest_first=newest_first, limit=limit
         )
+
+    def rejections(
+        self, target: NameQuery | None, wanted: RejectionFilter, *, by: str | None, paging: Paging
+    ) -> RejectionPage | RejectionCounts:
+        query = {"since": wanted.since, "until": wanted.until, "reason": wanted.reason}
+        if target is None:
+            query["namespace"] = wanted.namespace
+        else:
+            kind, namespace, name = _parse_kind_namespace_name(target)
+            query["object"] = f"{kind if isinstance(kind, str) else kind.name}/{namespace}/{name}"
+        if by is None:
+            return self._client.rejections(query, newest_first=paging.newest_first, limit=paging.limit)
+        return self._client.rejection_counts(query, by=by, limit=paging.limit)
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
         changes = asked.changes

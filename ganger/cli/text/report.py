@@ -1,8 +1,6 @@
 """A report as a table with a summary, and as CSV."""
 
-import csv
 from collections.abc import Sequence
-from io import StringIO
 from typing import Final
 
 from msgspec import UNSET
@@ -10,6 +8,7 @@ from msgspec.structs import astuple
 from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen, escape_to_one_line
+from ganger.cli.text.csv_table import format_csv
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
@@ -41,9 +40,6 @@ _GROUP_DROP_ORDER: Final = (
     "JOBS",
 )
 _JOB_DROP_ORDER: Final = (*_PHASE_COLUMNS[::-1], "PREEMPTIONS", "CREATED", "QUEUE", "GPUS", "STATE")
-
-_FORMULA_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
-"""First characters that make a spreadsheet run a cell as a formula (OWASP, CSV Injection)."""
 
 
 def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
@@ -96,16 +92,4 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
 
 def report_csv(report: Report, by: GroupBy) -> str:
     """Format as CSV, one line for each group. There is no total, so that a column can be summed."""
-    text = StringIO()
-    writer = csv.writer(text, lineterminator="\n")
-    writer.writerow(report_columns(by))
-    writer.writerows(map(_escaped_csv_cell, row.values()) for row in report.rows())
-    return text.getvalue().removesuffix("\n")
-
-
-def _escaped_csv_cell(value: str | float | None) -> str:
-    if value is None:
-        return ""
-    if not isinstance(value, str):
-        return f"{value:f}".rstrip("0").removesuffix(".")  # never with an exponent
-    return ("'" if value.startswith(_FORMULA_PREFIXES) else "") + escape_to_one_line(value)
+    return format_csv(report_columns(by), (row.values() for row in report.rows()))

@@ -1,0 +1,77 @@
+"""`ganger rejections`."""
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import current_screen, print_json, print_note, print_text
+from ganger.cli.moments import MomentParam, WindowEdgeParam
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.backends import open_question_backend
+from ganger.cli.targets import NameQuery
+from ganger.history.rejections import GROUPINGS, Paging, RejectionFilter, RejectionPage
+
+
+@click.command()
+@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindParam())
+@options.namespace_option
+@click.option("-A", "--all-namespaces", is_flag=True, help="Print the rejections of all namespaces.")
+@click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
+@click.option("--until", type=WindowEdgeParam(), help="End at this position, time or age.")
+@click.option("--reason", metavar="TEXT", help="Print only rejections with this reason ('Insufficient cpu').")
+@click.option("--by", type=click.Choice(GROUPINGS), help="Count the rejections and their distinct gangs.")
+@click.option(
+    "--order",
+    type=click.Choice(["oldest", "newest"]),
+    default="oldest",
+    show_default=True,
+    help="Which rejections come first.",
+)
+@click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N rows.")
+@options.output_option("json", "csv")
+@options.server_option
+@options.cluster_source_options("-f")
+@pass_settings
+def command(
+    settings: Settings,
+    words: tuple[str, ...],
+    namespace: str,
+    all_namespaces: bool,
+    since: str | None,
+    until: str | None,
+    reason: str | None,
+    by: str | None,
+    order: str,
+    limit: int | None,
+    output: str | None,
+    server: str | None,
+) -> None:
+    """List the rejections of gangs and Pods with their reasons, or count them.
+
+    These are ganger's failed attempts, and in a record the rejections by the cluster's own scheduler. A name
+    selects a job, a Pod, or a group with its tree. A gang that is gated or waits for quota has no rejection:
+    `ganger why -A --at TIME` lists all jobs that waited.
+    """
+    from ganger.cli.text.rejections import rejections_csv, render_rejections
+
+    target = NameQuery(words, namespace, options.is_option_given("namespace")) if words else None
+    only_namespace = None if all_namespaces or words else namespace
+    wanted = RejectionFilter(since=since, until=until, namespace=only_namespace, reason=reason)
+    paging = Paging(limit=limit, newest_first=order == "newest")
+    with open_question_backend(settings, server) as questions:
+        answer = questions.rejections(target, wanted, by=by, paging=paging)
+    if output == "json":
+        print_json(answer)
+    elif output == "csv":
+        print(rejections_csv(answer))
+    elif answer.items:
+        print_text(render_rejections(answer, current_screen()))
+    else:
+        print_note("No rejections.")
+    if only_namespace and not options.is_option_given("namespace"):
+        print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
+    if output == "json":
+        return
+    if isinstance(answer, RejectionPage) and answer.next is not None:
+        print_note("There are more rejections: raise --limit.")
+    for note in answer.notes:
+        print_note(note)

@@ -1,0 +1,253 @@
+"""Reads rejections from the events of a log: ganger's failed attempts, and the verdicts of other schedulers.
+
+Another scheduler reports one attempt in many verdicts: one for each Pod, and one for the group. A *round* is
+the verdicts of a gang that belong together. It ends at a pause, or before a second verdict on the same
+object. A round makes one rejection for each distinct set of reasons.
+
+A rejection has the position of its first event. A round that crosses the edge of a range is read whole, so a
+rejection is the same in each page and each period that has its position.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from functools import lru_cache
+from itertools import chain
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+from ganger.domain.describing.rejection_reasons import (
+    GANG_REJECTED,
+    NO_REASON,
+    attempt_reasons,
+    message_reasons,
+)
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import GroupAttempted, VerdictObserved
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.history.history import decode_attempt, require_attempt_payload
+from ganger.store.chain import StoredEvent
+from ganger.store.log import ATTEMPT
+from ganger.worker.cluster import Cluster
+
+MAX_PAUSE_US: Final = 5 * SECOND
+"""The longest pause within a round. It is below the 10 seconds of kube-scheduler's longest backoff."""
+
+_VERDICT: Final = VerdictObserved.__name__
+_VAGUE_REASONS: Final = ((GANG_REJECTED,), (NO_REASON,))
+
+_FIRST_STEP: Final = 2_000
+_LARGEST_STEP: Final = 64_000
+"""The positions that are read at once. The steps grow, since a page needs few and a count needs all."""
+
+_cached_message_reasons = lru_cache(maxsize=4096)(message_reasons)
+
+
+class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """A rejection. `at` is in microseconds, and `events` has the positions of all its events."""
+
+    position: int
+    at: int
+    gang: str
+    scheduler: str
+    outcome: str
+    reasons: tuple[str, ...]
+    message: str
+    events: Sequence[int]
+
+    @property
+    def namespace(self) -> str:
+        return self.gang.split("/")[1]
+
+
+class _Refusal(msgspec.Struct, frozen=True, gc=False):
+    """A verdict by which another scheduler rejects a Pod or a group."""
+
+    position: int
+    at: int
+    gang: str
+    verdict: VerdictObserved
+    reasons: tuple[str, ...]
+
+
+class RejectionReader:
+    """Reads the rejections whose positions are after `after` and up to `last`, for one question.
+
+    A pruned log retains some older events. They give findings, but are no rejections of their own.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._log = cluster.log
+        self._start = cluster.log.position_before_start()
+        self._findings_by_gang: dict[str, tuple[int, tuple[str, ...], str]] = {}
+
+    def read_all(self, after: int, last: int, *, newest_first: bool) -> Iterator[LoggedRejection]:
+        """Yield all rejections in a range, in order. The log is read only as far as they are consumed."""
+        for low, high in _split_range(max(after, self._start), last, newest_first=newest_first):
+            attempts = self._log.events_of_type(ATTEMPT, after=low, until=high)
+            verdicts = self._log.events_of_type(_VERDICT, after=low, until=high)
+            rejections = chain(self._from_attempts(attempts), self._from_verdicts(verdicts, low, high))
+            yield from sorted(rejections, key=attrgetter("position"), reverse=newest_first)
+
+    def read_containing(
+        self, events: Iterable[StoredEvent], after: int, last: int, *, newest_first: bool
+    ) -> Iterator[LoggedRejection]:
+        """Yield the rejections in a range to which one of `events` belongs, in order."""
+        after = max(after, self._start)
+        own = {event.position: event for event in events if event.position > after}
+        attempts = sorted(event for event in own.values() if event.type == ATTEMPT and event.position <= last)
+        rejections = list(self._from_attempts(attempts))
+        gangs = sorted({refusal.gang for refusal in _decode_refusals(own.values())})
+        histories = self._log.events_with_their_subject(gangs, until=last)
+        gang_events = sorted({event for _, event in histories if event.position > after})
+        for rejection in self._from_verdicts(gang_events, after, last):
+            if not own.keys().isdisjoint(rejection.events):
+                rejections.append(rejection)
+        yield from sorted(rejections, key=attrgetter("position"), reverse=newest_first)
+
+    def _from_attempts(self, events: Iterable[StoredEvent]) -> Iterator[LoggedRejection]:
+        for stored in events:
+            attempt = decode_attempt(stored)
+            if attempt.outcome == "scheduled":
+                continue
+            reasons, message = self._reasons_and_message(attempt, stored.position)
+            yield LoggedRejection(
+                position=stored.position,
+                at=stored.at,
+                gang=attempt.entity,
+                scheduler=attempt.scheduler,
+                outcome=attempt.outcome,
+                reasons=reasons,
+                message=message,
+                events=(stored.position,),
+            )
+
+    def _reasons_and_message(self, attempt: GroupAttempted, position: int) -> tuple[tuple[str, ...], str]:
+        """Read an attempt's findings. A repeat refers to its gang's last findings, so these are cached."""
+        findings_position = attempt.same_as or position
+        cached = self._findings_by_gang.get(attempt.entity)
+        if cached is None or cached[0] != findings_position:
+            if attempt.same_as is not None:
+                attempt = require_attempt_payload(self._cluster.event(attempt.same_as))
+            cached = findings_position, attempt_reasons(attempt), _attempt_message(attempt)
+            self._findings_by_gang[attempt.entity] = cached
+        return cached[1:]
+
+    def _from_verdicts(
+        self, events: Iterable[StoredEvent], after: int, last: int
+    ) -> Iterator[LoggedRejection]:
+        """Yield the rejections in a range. `events` has all verdicts of their gangs in that range."""
+        refusals_by_gang: defaultdict[str, list[_Refusal]] = defaultdict(list)
+        for refusal in _decode_refusals(events):
+            if refusal.gang.startswith("Pod/"):
+                yield _to_rejection([refusal], refusal)
+            else:
+                refusals_by_gang[refusal.gang].append(refusal)
+        if not refusals_by_gang:
+            return
+        preceding = self._log.get(after)
+        following = self._log.get(last + 1)
+        for refusals in refusals_by_gang.values():
+            earlier = list(self._refusals_beyond(refusals[0], preceding))
+            later = self._refusals_beyond(refusals[-1], following)
+            for one_round in _split_into_rounds(chain(reversed(earlier), refusals, later)):
+                if one_round[0].position > last:
+                    break
+                yield from (each for each in _merge_round(one_round) if after < each.position <= last)
+
+    def _refusals_beyond(self, outermost: _Refusal, edge: StoredEvent | None) -> Iterator[_Refusal]:
+        """Yield a gang's refusals outside a range, outwards from the first event there, up to a pause."""
+        if edge is None or abs(edge.at - outermost.at) > MAX_PAUSE_US:
+            return
+        if edge.position < outermost.position:
+            events = self._log.history(
+                outermost.gang, after=self._start, until=edge.position, newest_first=True
+            )
+        else:
+            events = self._log.history(outermost.gang, after=edge.position - 1)
+        for refusal in _decode_refusals(events):
+            if abs(refusal.at - outermost.at) > MAX_PAUSE_US:
+                return
+            yield refusal
+            outermost = refusal
+
+
+def _split_range(after: int, last: int, *, newest_first: bool) -> Iterator[tuple[int, int]]:
+    step = _FIRST_STEP
+    while after < last:
+        if newest_first:
+            yield max(after, last - step), last
+            last -= step
+        else:
+            yield after, min(after + step, last)
+            after += step
+        step = min(2 * step, _LARGEST_STEP)
+
+
+def _attempt_message(attempt: GroupAttempted) -> str:
+    if attempt.shapes:
+        return attempt.shapes[0].message
+    return next((group.message for group in attempt.groups if group.message), "")
+
+
+def _decode_refusals(events: Iterable[StoredEvent]) -> Iterator[_Refusal]:
+    """Yield the verdicts that reject. Those on admission, eviction or a gate come from no attempt."""
+    for stored in events:
+        if stored.type != _VERDICT:
+            continue
+        verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
+        assert isinstance(verdict, VerdictObserved)
+        is_unscheduled = verdict.status == "False" and verdict.condition.endswith("Scheduled")
+        if is_unscheduled and verdict.reason != "SchedulingGated":
+            gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
+            yield _Refusal(
+                stored.position, stored.at, gang, verdict, _cached_message_reasons(verdict.message)
+            )
+
+
+def _split_into_rounds(refusals: Iterable[_Refusal]) -> Iterator[list[_Refusal]]:
+    """Split the refusals of one gang, of which there is at least one."""
+    by_subject: dict[str, _Refusal] = {}
+    deadline = 0
+    for refusal in refusals:
+        subject = refusal.verdict.subject
+        if by_subject and (refusal.at > deadline or subject in by_subject):
+            yield list(by_subject.values())
+            by_subject = {}
+        by_subject[subject] = refusal
+        deadline = refusal.at + MAX_PAUSE_US
+    yield list(by_subject.values())
+
+
+def _merge_round(refusals: Sequence[_Refusal]) -> Iterator[LoggedRejection]:
+    """Yield a rejection for each set of reasons that the Pods of a round have.
+
+    Most members say only that their gang was rejected, and the group sums up its members. These verdicts
+    belong to the first rejection.
+    """
+    specific = [each for each in refusals if each.reasons not in _VAGUE_REASONS]
+    of_pods = [each for each in specific if each.verdict.group is not None]
+    examples: dict[tuple[str, ...], _Refusal] = {}
+    for refusal in of_pods or specific or refusals[:1]:
+        examples.setdefault(refusal.reasons, refusal)
+    members: dict[tuple[str, ...], list[_Refusal]] = {reasons: [] for reasons in examples}
+    first_members = next(iter(members.values()))
+    for refusal in refusals:
+        members.get(refusal.reasons, first_members).append(refusal)
+    for reasons, example in examples.items():
+        yield _to_rejection(members[reasons], example)
+
+
+def _to_rejection(refusals: Sequence[_Refusal], example: _Refusal) -> LoggedRejection:
+    return LoggedRejection(
+        position=refusals[0].position,
+        at=refusals[0].at,
+        gang=example.gang,
+        scheduler=example.verdict.scheduler,
+        outcome="error" if example.verdict.reason == "SchedulerError" else "unschedulable",
+        reasons=example.reasons,
+        message=example.verdict.message,
+        events=[refusal.position for refusal in refusals],
+    )
