@@ -51,6 +51,7 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
+from ganger.history.excerpt import Excerpt
 from ganger.history.history import (
     HistoryEntry,
     decode_attempt_or_advice,
@@ -65,7 +66,6 @@ from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.job_in_time import job_wait_chart_data
 from ganger.worker.cluster import Cluster
 

@@ -8,7 +8,7 @@ from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.domain.findings.phrase import Ref
-from ganger.why.story.excerpt import Excerpt, ExcerptBound
+from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.story import build_story_page
 from ganger.worker.cluster import Cluster

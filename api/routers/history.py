@@ -25,13 +25,13 @@ from ganger.api.url_parameters import (
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
+from ganger.history.excerpt import Excerpt, ExcerptBound
+from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.store.chain import StoredEvent
-from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.items import StoryPage
-from ganger.why.story.job_subjects import find_owning_job
 from ganger.worker.cluster import Cluster
 
 

@@ -13,6 +13,7 @@ from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.routers.history import find_job
 from ganger.api.schemas import openapi_responses
+from ganger.api.tenants.answers import make_redactor
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
@@ -52,6 +53,7 @@ class FilterQuery(BaseModel):
             reason=self.reason,
             object=_parse_object(request, cluster, self.object, namespace) if self.object else None,
             can_see_namespace=None if access.sees_all else access.can_see_namespace,
+            redact=make_redactor(request),
         )
 
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from copy import copy
 from enum import Enum
-from functools import partial
+from functools import cache, partial
 from http import HTTPStatus
 from types import NoneType
 from typing import Any, Final
@@ -75,6 +75,12 @@ def redact_page_values(
     answer.is_filtered_page = True
     texts = answer.make_text_redactor(is_refusal=status in _REFUSALS)
     return {name: redact_value(value, texts) for name, value in values.items()}
+
+
+def make_redactor(request: Mapping[str, Any]) -> Callable[[str], str] | None:
+    """Return a function that hides others' names in a text; None if the user sees all. It can block."""
+    answer = request.get(_ANSWER)
+    return None if answer is None else cache(answer.make_text_redactor(is_refusal=False))
 
 
 def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], bool]:

@@ -8,11 +8,12 @@ A rejection has the position of its first event. A round that crosses the edge o
 rejection is the same in each page and each period that has its position.
 """
 
+from bisect import bisect
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain
-from operator import attrgetter
+from operator import attrgetter, itemgetter
 from typing import Final
 
 import msgspec
@@ -26,6 +27,7 @@ from ganger.domain.describing.rejection_reasons import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GroupAttempted, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.history.history import decode_attempt, require_attempt_payload
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
@@ -82,6 +84,7 @@ class RejectionReader:
         self._log = cluster.log
         self._start = cluster.log.position_before_start()
         self._findings_by_gang: dict[str, tuple[int, tuple[str, ...], str]] = {}
+        self._admissions_by_gang: dict[str, list[tuple[int, str]]] = {}
 
     def read_all(self, after: int, last: int, *, newest_first: bool) -> Iterator[LoggedRejection]:
         """Yield all rejections in a range, in order. The log is read only as far as they are consumed."""
@@ -102,9 +105,8 @@ class RejectionReader:
         gangs = sorted({refusal.gang for refusal in _decode_refusals(own.values())})
         histories = self._log.events_with_their_subject(gangs, until=last)
         gang_events = sorted({event for _, event in histories if event.position > after})
-        for rejection in self._from_verdicts(gang_events, after, last):
-            if not own.keys().isdisjoint(rejection.events):
-                rejections.append(rejection)
+        of_gangs = self._from_verdicts(gang_events, after, last)
+        rejections += (each for each in of_gangs if not own.keys().isdisjoint(each.events))
         yield from sorted(rejections, key=attrgetter("position"), reverse=newest_first)
 
     def _from_attempts(self, events: Iterable[StoredEvent]) -> Iterator[LoggedRejection]:
@@ -155,7 +157,24 @@ class RejectionReader:
             for one_round in _split_into_rounds(chain(reversed(earlier), refusals, later)):
                 if one_round[0].position > last:
                     break
-                yield from (each for each in _merge_round(one_round) if after < each.position <= last)
+                for rejection in _merge_round(one_round):
+                    if after < rejection.position <= last and not self._awaits_admission(rejection):
+                        yield rejection
+
+    def _awaits_admission(self, rejection: LoggedRejection) -> bool:
+        """Return True for a gang that its queue holds back. Volcano calls it unschedulable, with no cause."""
+        if rejection.reasons not in _VAGUE_REASONS:
+            return False
+        gang = rejection.gang
+        if gang not in self._admissions_by_gang:
+            self._admissions_by_gang[gang] = [
+                (stored.position, verdict.status)
+                for stored, verdict in _decode_verdicts(self._log.history(gang))
+                if verdict.condition == ADMITTED
+            ]
+        admissions = self._admissions_by_gang[gang]
+        earlier_count = bisect(admissions, rejection.position, key=itemgetter(0))
+        return earlier_count > 0 and admissions[earlier_count - 1][1] == "False"
 
     def _refusals_beyond(self, outermost: _Refusal, edge: StoredEvent | None) -> Iterator[_Refusal]:
         """Yield a gang's refusals outside a range, outwards from the first event there, up to a pause."""
@@ -194,17 +213,21 @@ def _attempt_message(attempt: GroupAttempted) -> str:
 
 def _decode_refusals(events: Iterable[StoredEvent]) -> Iterator[_Refusal]:
     """Yield the verdicts that reject. Those on admission, eviction or a gate come from no attempt."""
-    for stored in events:
-        if stored.type != _VERDICT:
-            continue
-        verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
-        assert isinstance(verdict, VerdictObserved)
+    for stored, verdict in _decode_verdicts(events):
         is_unscheduled = verdict.status == "False" and verdict.condition.endswith("Scheduled")
         if is_unscheduled and verdict.reason != "SchedulingGated":
             gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
             yield _Refusal(
                 stored.position, stored.at, gang, verdict, _cached_message_reasons(verdict.message)
             )
+
+
+def _decode_verdicts(events: Iterable[StoredEvent]) -> Iterator[tuple[StoredEvent, VerdictObserved]]:
+    for stored in events:
+        if stored.type == _VERDICT:
+            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
+            assert isinstance(verdict, VerdictObserved)
+            yield stored, verdict
 
 
 def _split_into_rounds(refusals: Iterable[_Refusal]) -> Iterator[list[_Refusal]]:

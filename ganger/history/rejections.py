@@ -16,6 +16,7 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.history.excerpt import Excerpt
 from ganger.history.gaps import gap_notes
 from ganger.history.lives import descendant_group_events, find_root_composites
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
@@ -38,6 +39,9 @@ class RejectionFilter:
 
     `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `reason` is a whole
     reason, in upper or lower case. `object` is a Pod, a group or a job.
+
+    The two functions are for a reader of some namespaces. `redact` hides the names of other tenants in a
+    reason before it is compared or counted, so that a filter cannot confirm a guess.
     """
 
     since: str | None = None
@@ -46,6 +50,7 @@ class RejectionFilter:
     reason: str | None = None
     object: Ref | None = None
     can_see_namespace: Callable[[str], bool] | None = None
+    redact: Callable[[str], str] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -244,21 +249,28 @@ def _select_rejections(
     else:
         events = _object_events(cluster, wanted.object)
         rejections = reader.read_containing(events, after, last, newest_first=paging.newest_first)
-    return (rejection for rejection in rejections if _is_wanted(rejection, wanted))
+    rejections = (each for each in rejections if _is_wanted_namespace(each.namespace, wanted))
+    if wanted.redact is not None:
+        rejections = (_redact_reasons(each, wanted.redact) for each in rejections)
+    if wanted.reason:
+        reason = wanted.reason.casefold()
+        rejections = (each for each in rejections if reason in map(str.casefold, each.reasons))
+    return rejections
 
 
-def _is_wanted(rejection: LoggedRejection, wanted: RejectionFilter) -> bool:
-    if wanted.namespace and rejection.namespace != wanted.namespace:
+def _is_wanted_namespace(namespace: str, wanted: RejectionFilter) -> bool:
+    if wanted.namespace and namespace != wanted.namespace:
         return False
-    if wanted.reason and wanted.reason.casefold() not in map(str.casefold, rejection.reasons):
-        return False
-    return wanted.can_see_namespace is None or wanted.can_see_namespace(rejection.namespace)
+    return wanted.can_see_namespace is None or wanted.can_see_namespace(namespace)
+
+
+def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) -> LoggedRejection:
+    reasons = sorted(set(map(redact, rejection.reasons)))
+    return msgspec.structs.replace(rejection, reasons=tuple(reasons))
 
 
 def _object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
     """Yield the history of a Pod, a group or a job. A group also has the events of its whole tree."""
-    from ganger.why.story.excerpt import Excerpt
-
     kind = find_kind(ref.kind)
     if kind not in (None, POD, POD_GROUP, COMPOSITE_POD_GROUP):
         rule = "must be a Pod, a PodGroup, a CompositePodGroup or a job"

@@ -8,9 +8,9 @@ from copy import deepcopy
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.history.excerpt import Excerpt
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
-from ganger.why.story.excerpt import Excerpt
 from support.pages.html_pages import Page
 from support.paths import DATA
 from support.running.api_world import GANGER_V1

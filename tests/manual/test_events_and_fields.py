@@ -26,6 +26,7 @@ from support.running.api_world import GANGER_V1
 ANSWERS = {
     "why": ["Brief", "Explanation", "UnstartedJobs"],
     "history": ["HistoryEntry", "LogPage", "StoryPage"],
+    "rejections": ["RejectionPage", "RejectionCounts"],
     "report": ["Report"],
     "whatif": ["WhatIf", "WhatIfRequest", "TriedHelp"],
     "plan": ["CapacityPlan", "GoalRun", "GoalRecordedWaits"],
@@ -80,7 +81,7 @@ def test_events_page_is_current(golden_page):
 def test_each_command_with_json_or_csv_output_has_a_section():
     flags = "\n".join(surface.commands(command_line))
     assert set(re.findall(r"flag ganger (.+) -o=json", flags)) == set(ANSWERS)
-    assert re.findall(r"flag ganger (.+) -o=csv", flags) == ["report"]
+    assert re.findall(r"flag ganger (.+) -o=csv", flags) == ["report", "rejections"]
 
 
 def struct_text(name, schemas, section):

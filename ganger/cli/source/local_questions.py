@@ -13,6 +13,7 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import WhatIfOptions
+    from ganger.history.excerpt import Excerpt
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
     from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
@@ -20,7 +21,6 @@ if TYPE_CHECKING:
     from ganger.whatif.whatif import WhatIf
     from ganger.why.answer.explanation import Explanation
     from ganger.why.quota.listing import QuotaListing
-    from ganger.why.story.excerpt import Excerpt
     from ganger.why.story.items import StoryPage
     from ganger.why.waiting.overview_items import UnstartedJobs
 
@@ -138,8 +138,8 @@ class LocalQuestions:
         )
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
+        from ganger.history.excerpt import Excerpt, ExcerptBound
         from ganger.history.lookup.find import not_found_with_hint
-        from ganger.why.story.excerpt import Excerpt, ExcerptBound
 
         cluster = self.cluster
         since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
@@ -164,6 +164,6 @@ class LocalQuestions:
         ref = Ref.parse(f"{found[0].name}/{found[1]}")
         if job is None or job.kind is None:
             return ref
-        from ganger.why.story.job_subjects import find_owning_job
+        from ganger.history.job_subjects import find_owning_job
 
         return find_owning_job(self.cluster, ref, job.kind, job.name.lower())

@@ -2,9 +2,9 @@
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ObjectGone
+from ganger.history.excerpt import Excerpt
 from ganger.history.node_users import SCHEDULED, scheduling_attempts_in
 from ganger.history.timeline import GangTimeline, TimeWindow, chart_window_around_wait
-from ganger.why.story.excerpt import Excerpt
 
 
 def job_wait_chart_data(excerpt: Excerpt, possible: TimeWindow) -> GangTimeline:

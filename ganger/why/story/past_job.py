@@ -10,13 +10,13 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.excerpt import Excerpt
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.story.event_runs import EventRun, group_into_runs
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause

@@ -14,9 +14,9 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import read_group
+from ganger.history.excerpt import Excerpt
 from ganger.store.chain import StoredEvent
 from ganger.why.story.event_runs import PAUSE_US, PENDING, pod_state_changes
-from ganger.why.story.excerpt import Excerpt
 
 
 def without_attempts_for_others(events: Sequence[StoredEvent]) -> Iterator[StoredEvent]:

@@ -6,10 +6,10 @@ from ganger.domain.findings.phrase import Audience, always_visible
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
+from ganger.history.excerpt import Excerpt
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.story.past_job import PastJob

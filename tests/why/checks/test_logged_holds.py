@@ -13,6 +13,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import copy_state
+from ganger.history.excerpt import Excerpt
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
@@ -23,7 +24,6 @@ from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from ganger.why.trial.trial import Trial
 from ganger.worker.clocks import VirtualClock

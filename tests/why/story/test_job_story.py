@@ -8,7 +8,7 @@ from fastapi.testclient import TestClient
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.domain.findings.phrase import Ref
-from ganger.why.story.excerpt import Excerpt
+from ganger.history.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from support.objects.build import node, pod
 from support.objects.job_objects import TEMPLATE, batch_job, owned

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.history.excerpt import Excerpt
 from ganger.report.projection import build_projection
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.past_job import PastJob
 from ganger.why.story.periods import periods_of
 from ganger.why.story.story import build_story_page

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.why.story.excerpt import Excerpt
+from ganger.history.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from support.objects.build import node
 from support.objects.job_objects import TEMPLATE, new_job, owned

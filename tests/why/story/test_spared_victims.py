@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.history.excerpt import Excerpt
 from ganger.store.log import EventLog
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from support.running.staged_failures import StagedFailures
 

@@ -16,11 +16,11 @@ from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.history.excerpt import Excerpt
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store
 from ganger.testing.manifests import group_with_pods
 from ganger.why.question import why
-from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster

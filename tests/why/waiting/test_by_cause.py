@@ -7,8 +7,8 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.domain.observing.observer import Observer
+from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.why.question import why
-from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.story import build_story_page
 from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause

@@ -51,7 +51,7 @@ class Excerpt:
         """Return the objects whose events the excerpt includes; empty if the log never had its object."""
         self.cluster.refresh_if_empty()
         if find_kind(self.ref.kind) is None:
-            from ganger.why.story.job_subjects import subjects_of_job
+            from ganger.history.job_subjects import subjects_of_job
 
             return subjects_of_job(self.cluster, self.ref)
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
