@@ -93,11 +93,9 @@ def access_rules_by_route() -> Mapping[str, AccessRule]:
         f"POST {_API_ROOT}/whatif": _rule_with_fixed_rights(
             ResourceRight("create", "pods", subresource="whatif"), list_pods_right()
         ),
-        **{
-            f"GET {path}": _rule_with_fixed_rights(_UI_RIGHT)
-            for path in ("/", "/ui/clusters", "/ui/find", "/ui/decisions")
-        },
+        **{f"GET {path}": _rule_with_fixed_rights(_UI_RIGHT) for path in ("/", "/ui/clusters", "/ui/find")},
         "GET /ui": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
+        "GET /ui/decisions": lambda request: [_UI_RIGHT, *_queried_namespace_rights(request)],
         "GET /ui/why": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("why", request)],
         "GET /ui/report": lambda request: [_UI_RIGHT, *_path_and_namespace_rights("report", request)],
         "GET /ui/quota": _rule_with_fixed_rights(_UI_RIGHT, PathRight("get", f"{_API_ROOT}/quota")),

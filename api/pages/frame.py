@@ -89,17 +89,26 @@ async def _redirect_to_exact_time(request: Request) -> Response | None:
     at = request.query_params.get("at")
     if not at or is_position_time_or_age(at):
         return None
-    exact = await run_in_threadpool(resolve_human_time, (await get_existing_cluster(request)).cluster, at)
-    if exact is None:
-        raise bad_value_error(
-            "at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
-        )
+    cluster = (await get_existing_cluster(request)).cluster
+    exact = await run_in_threadpool(resolve_time_field, cluster, "at", at)
     return RedirectResponse(
         f"{_current_page_url(request)}?{request.url.include_query_params(at=exact).query}"
     )
 
 
-def resolve_human_time(cluster: Cluster, text: str) -> str | None:
+def resolve_time_field(cluster: Cluster, field: str, text: str | None) -> str | None:
+    """Return the time of a form's field as the API takes it. Raises BadRequest if it is no time."""
+    if not text or is_position_time_or_age(text):
+        return text
+    exact = resolve_human_time(cluster, text, field)
+    if exact is None:
+        raise bad_value_error(
+            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
+        )
+    return exact
+
+
+def resolve_human_time(cluster: Cluster, text: str, field: str = "at") -> str | None:
     """Convert a time such as `yesterday 14:30` to RFC 3339; None if `text` is no such time.
 
     Raises BadRequest for a day or time that does not exist.
@@ -107,7 +116,7 @@ def resolve_human_time(cluster: Cluster, text: str) -> str | None:
     try:
         return human_time_to_rfc3339(cluster, text)
     except ValueError as error:
-        raise bad_value_error("at", text, str(error)) from error
+        raise bad_value_error(field, text, str(error)) from error
 
 
 def _apply_prefer_minimal_header(request: Request, page: Response) -> Response:

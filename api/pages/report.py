@@ -15,7 +15,7 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.errors import bad_value_error
 from ganger.api.pages.formatting import format_short_time, format_url_time
-from ganger.api.pages.frame import At, PageFrame, PageRoute
+from ganger.api.pages.frame import At, PageFrame, PageRoute, resolve_time_field
 from ganger.api.pages.gantt import longest_waits_chart
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.links import ROOT
@@ -27,7 +27,6 @@ from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, choose_sample_interval, window_from_log_start_to_now
-from ganger.history.times.moments import MOMENT_FORMS, human_time_to_rfc3339, is_position_time_or_age
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report
@@ -141,17 +140,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
 
 def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | None:
     """Parse the time in a field of the form, which can also be a text such as `yesterday 14:30`."""
-    if text is None or is_position_time_or_age(text):
-        return parse_time(cluster, field, text)
-    try:
-        exact = human_time_to_rfc3339(cluster, text)
-    except ValueError as error:
-        raise bad_value_error(field, text, str(error)) from error
-    if exact is None:
-        raise bad_value_error(
-            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
-        )
-    return parse_time(cluster, field, exact)
+    return parse_time(cluster, field, resolve_time_field(cluster, field, text))
 
 
 def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:

@@ -1,21 +1,20 @@
 """The routes of the pages, under `/ui`."""
 
-from collections.abc import Iterable, Iterator
-from functools import cache, partial
-from itertools import groupby, islice
-from typing import Annotated, Final, NamedTuple
+from collections.abc import Iterable
+from functools import partial
+from itertools import groupby
+from typing import Annotated, Final
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
-from ganger.advising.logged_advice import newest_decisions
 from ganger.api.access import user_access_of
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error
-from ganger.api.pages import find, quota, report, static_files, would_help
+from ganger.api.pages import decisions, find, quota, report, static_files, would_help
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router, subjects_for_live_updates
 from ganger.api.pages.gantt import render_gantt_part
 from ganger.api.pages.job_list import ORDERS, JobListPage, JobsQuery
@@ -54,7 +53,6 @@ from ganger.domain.kube.kinds import (
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import (
     HistoryEntry,
-    decode_attempt_or_advice,
     stored_events_of,
     to_history_entries,
 )
@@ -70,7 +68,7 @@ from ganger.why.story.job_in_time import job_wait_chart_data
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 200
-"""Most rows of a list, entries of a history, or decisions on one page."""
+"""Most rows of a list, or entries of a history, on one page."""
 
 MEMBERS_PER_PAGE: Final = 50
 """Most members of a group, or Pods on a node, that a page names."""
@@ -107,6 +105,7 @@ root_router = APIRouter(include_in_schema=False)
 ROUTERS: Final = (
     root_router,
     static_files.router,
+    decisions.router,
     find.router,
     quota.router,
     report.router,
@@ -138,24 +137,6 @@ def jobs(request: Request, served: ExistingCluster, query: Annotated[JobsQuery, 
         partial(page.render_slow_part, "job_list.html", partial(first.job_list_values, in_use)),
         partial(page.render_slow_part, "longest_waits.html", first.longest_waits_values),
         partial(render_timeline_part, request, served, page),
-    )
-
-
-@router.get("/decisions")
-def decisions(
-    request: Request,
-    served: ExistingCluster,
-    at: At = None,
-    before: Annotated[int | None, Query(ge=1)] = None,
-) -> Response:
-    """All attempts, newest first."""
-    with state_as_of(served.cluster, at) as (state, now):
-        page = PageFrame(request, served.cluster, at, state, now)
-        page.enable_live_updates(WHOLE_CLUSTER)
-    last = page.position if before is None else min(before - 1, page.position)
-    found = list(islice(_visible_decisions(request, served.cluster, last), ROWS_PER_PAGE + 1))
-    return page.render(
-        "decisions.html", title="Decisions", decisions=found[:ROWS_PER_PAGE], more=len(found) > ROWS_PER_PAGE
     )
 
 
@@ -333,21 +314,3 @@ def _job_size_and_headline_figures(
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],
     }
-
-
-class _Decision(NamedTuple):
-    entity: str
-    entry: HistoryEntry
-
-
-def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterator[_Decision]:
-    """Yield the scheduling attempts that the user may see, up to log position `until`, newest first."""
-    event_at = cache(cluster.event)  # many refer to the findings of an earlier one
-    sees, limit = (
-        make_visibility_predicate(request),
-        ROWS_PER_PAGE + 1 if user_access_of(request).sees_all else None,
-    )
-    for stored in newest_decisions(cluster, until=until, limit=limit):
-        entity = decode_attempt_or_advice(stored).entity
-        if sees(entity):
-            yield _Decision(entity, next(to_history_entries([stored], entity, event_at)))

@@ -1,7 +1,9 @@
 """HTML from templates. All values are escaped."""
 
+import json
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,7 +18,7 @@ from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import HIDDEN
+from ganger.domain.kube.wording import HIDDEN, count_noun
 from ganger.history.history import HistoryEntry
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
@@ -82,6 +84,8 @@ _environment.filters |= {
     "subject": _subject_title,
     "page": paginate,
     "time": formatting.html_time_element,
+    "counted": count_noun,
+    "indented_json": partial(json.dumps, indent=2, ensure_ascii=False),
     "duration": format_duration,
     "name": formatting.display_name,
     "unit": formatting.resource_display_name,

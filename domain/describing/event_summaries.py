@@ -246,14 +246,20 @@ def describe_attempt_result(
     """Describe a scheduling attempt's outcome for one Pod or group. `again` is a suffix for failures."""
     text = OUTCOME_LABELS.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
-        placed = sum(group.placed for group in findings.groups if group.group.startswith("PodGroup/"))
-        return f"{text}, {placed} placed" if findings.groups else text
+        return f"{text}, {count_placed_pods(findings)} placed" if findings.groups else text
     if not findings.groups:
         return f"{text}: {findings.shapes[0].message}{again}" if findings.shapes else text + again
     text = f"{text}: {describe_failure(findings, subject)}{again}"
     if subject.startswith("Pod/") and attempt.outcome in ("unschedulable", "waitingOnPreemption"):
         return f"{text}; {describe_member_outcome(findings, subject.partition('/')[2])}"
     return text
+
+
+def count_placed_pods(attempt: ev.GroupAttempted) -> int:
+    """Return how many Pods a successful attempt has placed."""
+    if not attempt.groups:
+        return 1
+    return sum(group.placed for group in attempt.groups if group.group.startswith("PodGroup/"))
 
 
 def describe_failure(findings: ev.GroupAttempted, subject: str) -> str:

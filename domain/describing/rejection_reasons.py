@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
-from ganger.domain.log.events import GroupAttempted, ShapeFinding
+from ganger.domain.log.events import Advised, GroupAttempted, ShapeFinding
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 
@@ -70,6 +70,11 @@ def attempt_reasons(attempt: GroupAttempted) -> tuple[str, ...]:
         return ()
     if attempt.fault in _REASON_BY_FAULT:
         return (_REASON_BY_FAULT[attempt.fault],)
+    return findings_reasons(attempt)
+
+
+def findings_reasons(attempt: GroupAttempted | Advised) -> tuple[str, ...]:
+    """Return the sorted reasons in the findings of a failed attempt, or of advice: at least one."""
     domain_texts = {placement.reason for group in attempt.groups for placement in group.placements}
     domain_reasons = {reason for text in domain_texts for reason in message_reasons(text)}
     reasons = _decisive_reasons(domain_reasons)

@@ -138,7 +138,7 @@ def find_rejections(
 
 def list_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST) -> RejectionPage:
     """Return a page of rejections. Raises as `find_rejections`."""
-    period = _parse_period(cluster, wanted)
+    period = parse_period(cluster, wanted)
     selected = _select_rejections(cluster, wanted, period, paging)
     items = tuple(map(_to_item, islice(selected, paging.limit)))
     has_more = next(selected, None) is not None
@@ -155,7 +155,7 @@ def count_rejections(
     """Count the rejections. A limit keeps the largest counts. Raises as `find_rejections`."""
     if by not in GROUPINGS:
         raise _bad_value_error("by", by, f"must be one of {', '.join(GROUPINGS)}")
-    period = _parse_period(cluster, wanted)
+    period = parse_period(cluster, wanted)
     totals: Counter[str] = Counter()
     gangs_by_name: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for rejection in _select_rejections(cluster, wanted, period, paging):
@@ -196,7 +196,7 @@ def _to_item(rejection: LoggedRejection) -> Rejection:
 
 
 @dataclass(frozen=True)
-class _Period:
+class Period:
     """The positions in (`after`, `last`], and their times. `after` is 0 if a time precedes the log."""
 
     after: int
@@ -205,7 +205,7 @@ class _Period:
     until_us: int
 
 
-def _parse_period(cluster: Cluster, wanted: RejectionFilter) -> _Period:
+def parse_period(cluster: Cluster, wanted: RejectionFilter) -> Period:
     log = cluster.log
     start = log.head_before_start()
     since = wanted.since or "0"
@@ -224,7 +224,7 @@ def _parse_period(cluster: Cluster, wanted: RejectionFilter) -> _Period:
     else:
         after = log.position_at(since_us - 1) if since_us > start.at else 0
     last = int(until) if until.isdecimal() else log.position_at(until_us)
-    return _Period(after, last, since_us, until_us if wanted.until else max(until_us, cluster.clock.now()))
+    return Period(after, last, since_us, until_us if wanted.until else max(until_us, cluster.clock.now()))
 
 
 def _parse_time(cluster: Cluster, field: str, text: str) -> int:
@@ -239,7 +239,7 @@ def _bad_value_error(field: str, value: str, rule: str) -> BadRequest:
 
 
 def _select_rejections(
-    cluster: Cluster, wanted: RejectionFilter, period: _Period, paging: Paging
+    cluster: Cluster, wanted: RejectionFilter, period: Period, paging: Paging
 ) -> Iterator[LoggedRejection]:
     after = max(period.after, paging.after)
     last = period.last if paging.before is None else min(period.last, paging.before - 1)
@@ -247,9 +247,9 @@ def _select_rejections(
     if wanted.object is None:
         rejections = reader.read_all(after, last, newest_first=paging.newest_first)
     else:
-        events = _object_events(cluster, wanted.object)
+        events = object_events(cluster, wanted.object)
         rejections = reader.read_containing(events, after, last, newest_first=paging.newest_first)
-    rejections = (each for each in rejections if _is_wanted_namespace(each.namespace, wanted))
+    rejections = (each for each in rejections if is_wanted_namespace(each.namespace, wanted))
     if wanted.redact is not None:
         rejections = (_redact_reasons(each, wanted.redact) for each in rejections)
     if wanted.reason:
@@ -258,7 +258,7 @@ def _select_rejections(
     return rejections
 
 
-def _is_wanted_namespace(namespace: str, wanted: RejectionFilter) -> bool:
+def is_wanted_namespace(namespace: str, wanted: RejectionFilter) -> bool:
     if wanted.namespace and namespace != wanted.namespace:
         return False
     return wanted.can_see_namespace is None or wanted.can_see_namespace(namespace)
@@ -269,7 +269,7 @@ def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) ->
     return msgspec.structs.replace(rejection, reasons=tuple(reasons))
 
 
-def _object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
+def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
     """Yield the history of a Pod, a group or a job. A group also has the events of its whole tree."""
     kind = find_kind(ref.kind)
     if kind not in (None, POD, POD_GROUP, COMPOSITE_POD_GROUP):
@@ -284,7 +284,7 @@ def _object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
                 yield from descendant_group_events(cluster, root, excerpt.last_position)
 
 
-def _notes(cluster: Cluster, wanted: RejectionFilter, period: _Period, *, is_empty: bool) -> Iterator[str]:
+def _notes(cluster: Cluster, wanted: RejectionFilter, period: Period, *, is_empty: bool) -> Iterator[str]:
     if period.after < cluster.log.position_before_start():
         yield f"Earlier rejections were pruned, or not exported: {_describe_log_start(cluster)}."
     yield from gap_notes(cluster.log, period.since_us, period.until_us)

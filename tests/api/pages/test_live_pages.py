@@ -78,6 +78,15 @@ def _is_live_update(request: Request) -> bool:
     return "prefer" in request.headers
 
 
+def test_decisions_page_updates_rows_and_bars_and_keeps_a_row_open(page: Page, cluster: Cluster) -> None:
+    _open(page, cluster, "/decisions")
+    page.locator(".decisions summary").last.click()
+    cluster.apply([pod("trainer", gpu=1)])
+    expect(page.locator(".decisions")).to_contain_text("Pod default/trainer")
+    expect(page.locator(".reasons").get_by_text("Insufficient nvidia.com/gpu")).to_be_visible()
+    expect(page.locator(".decisions pre:visible")).to_contain_text("PodGroup/default/g")
+
+
 def test_open_gang_page_shows_scheduled_before_its_slow_sections_load(page: Page, cluster: Cluster) -> None:
     _open(page, cluster, GANG)
     held: list[Route] = []

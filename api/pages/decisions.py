@@ -1,0 +1,187 @@
+"""The page "Decisions": the list of rejections, with ganger's successful attempts and advice between them."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from heapq import merge
+from itertools import islice
+from operator import attrgetter
+from typing import Annotated, Final, Literal, NamedTuple
+
+import msgspec
+from fastapi import APIRouter, Query, Request
+from fastapi.responses import Response
+from pydantic import Field
+
+from ganger.advising.logged_advice import ADVISED, newest_decisions
+from ganger.api.access import PathRight, user_access_of
+from ganger.api.clusters import ExistingCluster
+from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, PageRoute, resolve_time_field
+from ganger.api.pages.links import ROOT
+from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
+from ganger.api.routers.rejections import FilterQuery
+from ganger.api.url_parameters import state_as_of
+from ganger.domain.describing.event_summaries import OUTCOME_LABELS, count_placed_pods, summarize_event
+from ganger.domain.describing.rejection_reasons import findings_reasons
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import count_noun
+from ganger.domain.log.events import Advised, GroupAttempted
+from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
+from ganger.history.rejections import (
+    Paging,
+    Rejection,
+    RejectionFilter,
+    count_rejections,
+    is_wanted_namespace,
+    list_rejections,
+    object_events,
+    parse_period,
+)
+from ganger.store.chain import StoredEvent
+from ganger.store.log import ATTEMPT
+from ganger.worker.cluster import Cluster
+
+ROWS_PER_PAGE: Final = 25
+
+_MAX_EVENT_BYTES: Final = 8_000
+"""A row only links to a larger event, such as one that names the thousand Pods of a gang."""
+
+_LOG_RIGHT: Final = PathRight("get", "/ganger/v1/log")
+
+
+class _Query(FilterQuery):
+    at: At = None
+    before: int | None = Field(None, ge=1)
+    only: Literal["", "rejections"] = ""
+
+
+class _Row(NamedTuple):
+    """A decision. `text` is always shown, and `scheduler` and `message` when the row is open."""
+
+    position: int
+    time: str
+    gang: str
+    outcome: str
+    text: str
+    scheduler: str = ""
+    message: str = ""
+
+
+class _DecisionsRoute(PageRoute):
+    """A route that is limited like a list if it has a filter, since it may then read the whole log."""
+
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        has_filter = any(request.query_params.get(name) for name in FilterQuery.model_fields)
+        list_limit = concurrency_limits_of(request).lists if has_filter else None
+        return super().concurrency_limit_for(request) or list_limit
+
+
+router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_DecisionsRoute)
+
+
+@router.get("/decisions")
+def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query, Query()]) -> Response:
+    """Show the newest decisions. The bars are sent later, since they count the whole period."""
+    cluster = served.cluster
+    with state_as_of(cluster, query.at) as (state, now):
+        page = PageFrame(request, cluster, query.at, state, now)
+        page.enable_live_updates(WHOLE_CLUSTER)
+    page.carry_parameters_into_links("reason", "object", "only")
+    wanted = replace(
+        query.to_filter(request, cluster),
+        since=resolve_time_field(cluster, "since", query.since),
+        until=resolve_time_field(cluster, "until", query.until),
+    )
+    end = page.position + 1
+    before = min(query.before or end, end)
+    paging = Paging(before=before, limit=ROWS_PER_PAGE + 1, newest_first=True)
+    rejections = list_rejections(cluster, wanted, paging)
+    rows = [_rejection_row(rejection) for rejection in rejections.items]
+    if not (query.only or query.reason):
+        others = _other_rows(cluster, wanted, after=rejections.next or 0, before=before)
+        rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), paging.limit))
+    shown = rows[:ROWS_PER_PAGE]
+    may_read_events = user_access_of(request).has_right(_LOG_RIGHT)
+    answer = page.render(
+        "decisions.html",
+        title="Decisions",
+        later=LATER_MARKER,
+        rows=shown,
+        may_read_events=may_read_events,
+        events=_small_events(cluster, shown) if may_read_events else {},
+        notes=rejections.notes,
+        has_newer=query.before is not None,
+        has_older=len(rows) > len(shown),
+    )
+
+    def count_reasons() -> dict[str, object]:
+        any_reason = replace(wanted, reason=None)  # the bars are also the way to choose another reason
+        return {"counts": count_rejections(cluster, any_reason, "reason", Paging(before=end))}
+
+    return stream_page_parts(answer, partial(page.render_slow_part, "reasons.html", count_reasons))
+
+
+def _rejection_row(rejection: Rejection) -> _Row:
+    return _Row(
+        position=rejection.position,
+        time=rejection.time,
+        gang=rejection.gang,
+        outcome=OUTCOME_LABELS[rejection.outcome],
+        text=", ".join(rejection.reasons),
+        scheduler=rejection.scheduler,
+        message=rejection.message,
+    )
+
+
+def _other_rows(cluster: Cluster, wanted: RejectionFilter, *, after: int, before: int) -> Iterator[_Row]:
+    """Yield the successful attempts and the advice between two positions, newest first."""
+    for stored in _decision_events(cluster, wanted, after=after, before=before):
+        decision = decode_attempt_or_advice(stored)
+        if not is_wanted_namespace(Ref.parse(decision.entity).namespace, wanted):
+            continue
+        if isinstance(decision, Advised):
+            yield _advice_row(stored, decision)
+        elif decision.outcome == "scheduled":
+            yield _success_row(cluster, stored, decision)
+
+
+def _advice_row(stored: StoredEvent, advice: Advised) -> _Row:
+    summary = summarize_event(advice, advice.entity)
+    row = _Row(stored.position, rfc3339_micro(stored.at), advice.entity, "Advice", summary)
+    if advice.outcome == "unschedulable" and advice.shapes:
+        return row._replace(text=f"ganger finds: {', '.join(findings_reasons(advice))}", message=summary)
+    return row
+
+
+def _success_row(cluster: Cluster, stored: StoredEvent, attempt: GroupAttempted) -> _Row:
+    findings = attempt if attempt.same_as is None else require_attempt_payload(cluster.event(attempt.same_as))
+    return _Row(
+        position=stored.position,
+        time=rfc3339_micro(stored.at),
+        gang=attempt.entity,
+        outcome=OUTCOME_LABELS[attempt.outcome],
+        text=f"{count_noun(count_placed_pods(findings), 'Pod')} placed in attempt {attempt.number}",
+        scheduler=attempt.scheduler,
+    )
+
+
+def _decision_events(
+    cluster: Cluster, wanted: RejectionFilter, *, after: int, before: int
+) -> Iterator[StoredEvent]:
+    period = parse_period(cluster, wanted)
+    after = max(after, period.after)
+    last = min(before - 1, period.last)
+    if wanted.object is None:
+        return newest_decisions(cluster, after=after, until=last)
+    events = {each for each in object_events(cluster, wanted.object) if each.type in (ATTEMPT, ADVISED)}
+    return (each for each in sorted(events, reverse=True) if after < each.position <= last)
+
+
+def _small_events(cluster: Cluster, rows: list[_Row]) -> dict[int, object]:
+    """Return the rows' events by position. They are decoded, so that the filter for tenants sees fields."""
+    events = cluster.log.events_at_positions([row.position for row in rows])
+    return {
+        each.position: msgspec.json.decode(each.line) for each in events if len(each.line) <= _MAX_EVENT_BYTES
+    }
