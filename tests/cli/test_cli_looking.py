@@ -61,7 +61,7 @@ def test_server_of_each_recipe_leaves_the_head_hash_unchanged(ganger, folder, in
     namespace, name = GANGS[incident.stem].split("/")
     gang = f"namespaces/{namespace}/podgroups/{name}"
     with serving(folder, *recipe.split()) as server:
-        for route in (f"{gang}/history?view=story", f"{gang}/why", "attempts"):
+        for route in (f"{gang}/history?view=story", f"{gang}/why", "attempts", "rejections?by=reason"):
             server.get(f"{GANGER_V1}/{route}")
         assert server.client.post(NODES, json=node("new")).status_code == 403
         assert server.get(f"{GANGER_V1}/log/head")["hash"] == head_hash_of(incident)
@@ -73,7 +73,15 @@ def test_server_of_each_recipe_leaves_the_head_hash_unchanged(ganger, folder, in
 @pytest.mark.slow(one_in=5)
 def test_commands_that_look_leave_the_head_hash_unchanged(ganger, incident):
     gang = f"podgroup/{GANGS[incident.stem]}"
-    for command in (f"why {gang}", f"history {gang} --story", "get pods -A", "queue", "replay", "log verify"):
+    for command in (
+        f"why {gang}",
+        f"history {gang} --story",
+        "rejections -A -o json",
+        "get pods -A",
+        "queue",
+        "replay",
+        "log verify",
+    ):
         assert ganger(*command.split()).out, command
         assert head_hash_of(incident) in ganger.out("log", "head"), command
 

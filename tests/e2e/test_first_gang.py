@@ -10,6 +10,7 @@ import psycopg
 import pytest
 import trustme
 
+from ganger.cli.main import run as run_ganger
 from support.commands.forking import search_path
 from support.commands.serving import Server, serving
 from support.paths import REPO
@@ -25,6 +26,8 @@ pytestmark = [
 FIRST_GANG = REPO / "docs" / "first-gang.md"
 FIRST_TREE = REPO / "docs" / "first-tree.md"
 AUDIT = REPO / "docs" / "audit.md"
+INCIDENT = "examples/incidents/too-few-gpus.jsonl"
+IMPORT = f"ganger log import {INCIDENT} --store audit.db"
 
 
 def commands_of(page):
@@ -100,26 +103,38 @@ def test_audit_doc_matches_output_of_its_commands_and_its_query(check, tmp_path,
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(tmp_path / "tls.pem")
     tokens = write_tokens(tmp_path, ada={"namespaces": ["research"]})
     secure = f"--auth={tokens}", "--tls-cert=tls.pem", "--tls-key=tls.pem"
-    story, importing, *others = commands_of(AUDIT)
-    check(AUDIT, story, {})
-    check(AUDIT, importing, {})
     with (
-        serving(tmp_path, "--read-only", store="audit.db") as local,
-        serving(tmp_path, "--read-only", *secure, store="audit.db") as installed,
+        serving(tmp_path, "-f", INCIDENT) as local,
+        serving(tmp_path, "-f", INCIDENT, *secure) as installed,
     ):
-        for command in others:
+        for command in commands_of(AUDIT):
             check(
                 AUDIT, command, {"http://localhost:8470": local.url, "https://localhost:8443": installed.url}
             )
-        deleted = f"{GANGER_V1}/namespaces/research/podgroups/llama-pretrain"
-        assert local.get(f"{deleted}/why?at=33")["started"] is False
     with closing(sqlite3.connect(tmp_path / "audit.db")) as database:
         rows = database.execute(query_of(AUDIT)).fetchall()
     golden_block(AUDIT, "position|entity", "\n".join(f"{position}|{entity}" for position, entity in rows))
 
 
+def test_deleted_gang_can_be_audited_as_the_audit_doc_says(check, tmp_path):
+    check(AUDIT, IMPORT, {})
+    objects = ["pod/llama-pretrain-0", "pod/llama-pretrain-1", "podgroup/llama-pretrain"]
+    gang = f"{GANGER_V1}/namespaces/research/podgroups/llama-pretrain"
+    with serving(tmp_path, "--read-only", store="audit.db") as server:
+        assert run_ganger(["delete", *objects, "-n", "research", "--store", str(tmp_path / "audit.db")]) == 0
+        history = server.get(f"{gang}/history")["items"]
+        rejections = server.get(f"{GANGER_V1}/rejections?object=podgroup/research/llama-pretrain")["items"]
+        assert server.get(f"{gang}/why?at=33")["started"] is False
+    assert [item["position"] for item in rejections] == [33, 39, 41]
+    assert [item["event"]["type"] for item in history] == [
+        *("PodGroupAdded", "PodAdded", "PodAdded"),
+        *("GroupAttempted", "GroupAttempted", "GroupAttempted"),
+        *("PodDeleted", "PodDeleted", "PodGroupDeleted"),
+    ]
+
+
 def test_query_for_postgresql_finds_the_rejections_of_the_audit_doc(check, postgres_url):
-    check(AUDIT, commands_of(AUDIT)[1], {"audit.db": f"'{postgres_url}'"})
+    check(AUDIT, IMPORT, {"audit.db": f"'{postgres_url}'"})
     with psycopg.connect(postgres_url.replace("+psycopg", "")) as connection:
         rows = connection.execute(query_of(REPO / "docs/reference/log-format.md")).fetchall()
     assert rows == [(position, "PodGroup/research/llama-pretrain") for position in (33, 39, 41)]

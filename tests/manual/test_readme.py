@@ -64,18 +64,18 @@ def test_readme_output_blocks_match_actual_command_output(
 
 
 @pytest.mark.slow
-def test_readme_audit_snippet_prints_history_with_scheduling_attempt(tmp_path: Path, venv: Path) -> None:
+def test_readme_audit_snippet_prints_the_rejection_that_it_shows(tmp_path: Path, venv: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
     # A fork would not get the signal that the shell sends to its stand-in.
-    done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path, venv)
+    done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}kill $!; wait $!", tmp_path, venv)
 
     assert done.returncode == 0, done.stderr
-    history = done.stdout.splitlines()
-    items = json.loads("".join(history))["items"]
-    assert [item["type"] for item in items] == ["PodGroupAdded", "PodAdded", "GroupAttempted"]
-    assert [finding["code"] for finding in items[-1]["findings"]] == ["scheduling.resources"]
-    assert max(map(len, history)) < 500
+    (rejection,) = json.loads(done.stdout)["items"]
+    (shown,) = re.findall(r"(?s)```json\n(.*?)```", TEXT)
+    assert json.loads(shown).items() <= rejection.items()
+    assert rejection["reasons"] == ["Insufficient nvidia.com/gpu"]
+    assert len(AUDIT.splitlines()) == 2
 
 
 @pytest.mark.slow
