@@ -46,36 +46,31 @@ def accepts_gzip(accepted: Iterable[str]) -> bool:
 
 
 class _GzipSender:
-    """Gzips one response, delaying its headers until the first chunk shows whether it is streamed."""
+    """Gzips one response. Its headers are sent at once, since a client of a quiet watch waits for them."""
 
     def __init__(self, send: Send) -> None:
         self._send = send
-        self._head: Message | None = None
         self._gzip: zlib._Compress | None = None
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
-            self._head = message
+            await self._send_headers(message)
             return
-        if message["type"] == "http.response.body":
-            body, more = message.get("body", b""), message.get("more_body", False)
-            if self._head is not None:
-                await self._send_headers(self._head, len(body), more=more)
-                self._head = None
-            if self._gzip is not None:
-                message = {
-                    **message,
-                    "body": await run_in_threadpool(_compress_chunk, self._gzip, body, more=more),
-                }
+        if message["type"] == "http.response.body" and self._gzip is not None:
+            more = message.get("more_body", False)
+            body = await run_in_threadpool(_compress_chunk, self._gzip, message.get("body", b""), more=more)
+            message = {**message, "body": body}
         await self._send(message)
 
-    async def _send_headers(self, head: Message, size: int, *, more: bool) -> None:
-        """Decide from the content type and the first chunk whether to gzip, and send the headers."""
+    async def _send_headers(self, head: Message) -> None:
+        """Decide from the content's type and length whether to gzip, and send the headers."""
         headers = MutableHeaders(raw=list(head["headers"]))
         kind = headers.get("content-type", "").partition(";")[0]
         if kind in (_HTML, JSON) and "content-encoding" not in headers:
             headers.add_vary_header("Accept-Encoding")
-            if (kind == _HTML) if more else (size >= MIN_GZIP_BYTES):
+            is_streamed_page = kind == _HTML and "content-length" not in headers
+            is_long = int(headers.get("content-length", 0)) >= MIN_GZIP_BYTES
+            if is_streamed_page or is_long:
                 self._gzip = zlib.compressobj(_LEVEL, wbits=_GZIP)
                 headers["Content-Encoding"] = "gzip"
                 del headers["content-length"]

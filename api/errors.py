@@ -22,6 +22,18 @@ RETRY_AFTER_S: Final = 2
 
 _NO_ROUTE = "the server could not find the requested resource"
 _NO_METHOD = "the server does not allow this method on the requested resource"
+_NO_JOBS = (
+    "this server has no Jobs, only the kinds that `kubectl api-resources` lists."
+    " `ganger apply --server URL -f FILE` turns a Job into its Pods, and converts older PodGroups"
+)
+
+
+class KindNotServed(NotFound):
+    """The client looks for a kind that this server lacks. The message is also sent as a warning.
+
+    `kubectl apply` never sends an object of an unknown kind. It looks for a CustomResourceDefinition, and
+    prints only the warnings of that answer.
+    """
 
 
 class MethodNotAllowed(Refused):
@@ -81,8 +93,12 @@ def pydantic_error_to_bad_request(field: str, found: Mapping[str, Any]) -> BadRe
 
 
 def unknown_route_error(path: str = "") -> NotFound:
-    """Return the error for a path without a route. If only its API version is wrong, name the served ones."""
+    """Return the error for a path without a route. For a wrong kind or version, say what is served."""
     match path.split("/")[1:]:
+        case ["apis", "batch", *_]:
+            return NotFound(_NO_JOBS)
+        case ["apis", "apiextensions.k8s.io", *_]:
+            return KindNotServed(_NO_JOBS)
         case ["apis", group, version, "namespaces", _, *rest] | ["apis", group, version, *rest] if group:
             if hint := _served_versions_hint(group, version, next(iter(rest), None)):
                 return NotFound(f"{_NO_ROUTE}: {hint}")
@@ -115,7 +131,8 @@ def add_error_handlers(app: FastAPI) -> None:
 
 def error_response(error: GangerError) -> Response:
     """Return `error` as a response with a Kubernetes `Status`."""
-    reply = json_reply(status_body(error), code=http_status_code(error))
+    warnings = [str(error)] if isinstance(error, KindNotServed) else []
+    reply = json_reply(status_body(error), code=http_status_code(error), warnings=warnings)
     if isinstance(error, TooManyRequests):
         reply.headers["Retry-After"] = str(RETRY_AFTER_S)
     if reply.status_code == 401:

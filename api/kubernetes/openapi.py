@@ -21,6 +21,11 @@ from ganger.domain.log.scheduler_version import VERSION
 
 ROOT = "/openapi/v3"
 
+V2_PROTOBUF_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
+EMPTY_V2_PROTOBUF = b""
+"""A document without schemas: protobuf leaves out empty fields. kubectl needs a document in this form for a
+kind that version 3 lacks, such as List or Job. Without a schema, it leaves the validation to the server."""
+
 _METHODS = {
     "create": "post",
     "delete": "delete",

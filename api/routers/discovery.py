@@ -69,7 +69,9 @@ async def group_resources(group: str, version: str) -> Response:
 
 @router.get("/openapi/v2", summary="OpenAPI in version 2")
 async def openapi_2(accept: Annotated[str, Header()] = "*/*") -> Response:
-    """One document for all API groups, only as JSON."""
+    """One document for all API groups, as JSON. In protobuf, the document is empty."""
+    if "proto-openapi.spec.v2" in accept and JSON not in accept:
+        return Response(openapi.EMPTY_V2_PROTOBUF, media_type=openapi.V2_PROTOBUF_TYPE)
     if not any(each in accept for each in ("*/*", "application/*", JSON)):
         raise NotAcceptable(f"only the following media types are accepted: {JSON}")
     return json_reply(openapi.v2_document())

@@ -122,9 +122,8 @@ def test_openapi_v2_has_the_same_paths_and_schemas_as_v3(api: Api) -> None:
     assert {"name": "fieldValidation", "in": "query", "type": "string"} in patch["parameters"]
 
 
-def test_openapi_request_for_protobuf_returns_406(api: Api) -> None:
-    protobuf = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-    assert api.refused("GET", "/openapi/v2", headers={"Accept": protobuf}) == (
+def test_openapi_request_for_another_format_returns_406(api: Api) -> None:
+    assert api.refused("GET", "/openapi/v2", headers={"Accept": "application/yaml"}) == (
         406,
         "NotAcceptable",
         "only the following media types are accepted: application/json",
