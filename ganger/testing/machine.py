@@ -11,10 +11,14 @@ the runs draw differently, and drop the error.
 """
 
 import sys
+import weakref
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack
 from functools import partial, wraps
 from itertools import count
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, ClassVar, TypeVar, cast
 
 from hypothesis import strategies as st
@@ -34,7 +38,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
-from ganger.store.engine import Store
+from ganger.store.engine import Store, open_store
 from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log
@@ -85,8 +89,9 @@ def _defer_first_error(method: _Method) -> _Method:
 class ClusterMachine(RuleBasedStateMachine):
     """A Hypothesis state machine that changes and schedules one cluster in `store`, in virtual time.
 
-    Run it with `hypothesis.stateful.run_state_machine_as_test(lambda: ClusterMachine(store))`. If `processes`
-    are given, they check each log, too.
+    Run it as `ClusterMachine.TestCase`, which gives each run a temporary store, or with
+    `hypothesis.stateful.run_state_machine_as_test(lambda: ClusterMachine(store))`. If `processes` are given,
+    they check each log, too.
 
     A subclass can set `asked` (the strategy for changes), `classes` (the PriorityClasses) and a fixed
     scheduler `configuration`. It can add rules and invariants, and see all events by overriding `open`.
@@ -97,7 +102,7 @@ class ClusterMachine(RuleBasedStateMachine):
     classes: ClassVar[Sequence[Manifest]] = CLASSES
     configuration: ClassVar[Manifest | None] = None
 
-    def __init__(self, store: Store, *, processes: Processes | None = None) -> None:
+    def __init__(self, store: Store | None = None, *, processes: Processes | None = None) -> None:
         super().__init__()
         self._processes = processes
         self._handled = sys.exception()
@@ -105,13 +110,22 @@ class ClusterMachine(RuleBasedStateMachine):
         self._keeps_errors = False
         self._first_error: Exception | None = None
         self._rules = RuleCheck()
-        self.store = store
+        self._temporary = ExitStack()
+        self.store = self._open_temporary_store() if store is None else store
         self.stream = f"machine-{next(_streams)}"
         self.clock = VirtualClock(VIRTUAL_START_US)
         self._uids = count(1)
         self.open()
         if self.configuration is not None:
             self.configure(self.configuration)
+
+    def _open_temporary_store(self) -> Store:
+        """Open a store that is removed after a run of Hypothesis, or else with the machine."""
+        folder = self._temporary.enter_context(TemporaryDirectory(prefix="ganger-machine-"))
+        weakref.finalize(self, self._temporary.close)
+        store = open_store(Path(folder, "machine.db"), create=True, durable=False)
+        self._temporary.callback(store.close)
+        return store
 
     def open(self) -> None:
         """Open the cluster, as a new process does."""
@@ -389,7 +403,8 @@ class ClusterMachine(RuleBasedStateMachine):
             if error is not None and isinstance(sys.exception(), Exception | None):
                 raise error
         finally:
-            teardown()
+            with self._temporary:
+                teardown()
 
     def teardown(self) -> None:
         """Run the final checks, unless a step has failed: a second error would hide the first."""

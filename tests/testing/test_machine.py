@@ -4,6 +4,8 @@ After every step, beside what the machine of `ganger.testing` looks at: the deci
 and nothing is over-committed.
 """
 
+from pathlib import Path
+
 import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
@@ -76,6 +78,23 @@ def test_decisions_match_the_reference_model_in_any_order_of_events(shared_store
 @pytest.mark.slow(one_in=2)
 def test_invariants_survive_any_order_of_events_and_configurations(shared_store: Store) -> None:
     run_machine(ClusterMachine, shared_store)
+
+
+@pytest.mark.slow
+def test_the_test_case_of_hypothesis_runs_on_temporary_stores_and_removes_them() -> None:
+    ended = []
+
+    class OwnMachine(ClusterMachine):
+        def teardown(self) -> None:
+            super().teardown()
+            assert self.cluster.log.head().position > 0
+            ended.append(self)
+
+    OwnMachine.TestCase.settings = settings(
+        OwnMachine.TestCase.settings, max_examples=1, stateful_step_count=3
+    )
+    OwnMachine.TestCase().runTest()
+    assert {Path(machine.store.url.database).parent.exists() for machine in ended} == {False}
 
 
 def test_group_retains_attempt_count_while_only_a_terminating_pod_is_left() -> None:
