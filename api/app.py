@@ -51,6 +51,12 @@ Kubernetes' paths, bodies and error objects for its kinds. ganger's own routes a
 another cluster than the server's own.
 """
 
+_TOKEN_SCHEME = {
+    "type": "http",
+    "scheme": "bearer",
+    "description": "Needed if the server runs with `--auth`.",
+}
+
 
 class Application(FastAPI):
     """FastAPI, except that a wrong parameter is answered with 400, not 422."""
@@ -60,6 +66,8 @@ class Application(FastAPI):
         if self.openapi_schema is None:
             document = super().openapi()
             schemas = document["components"]["schemas"] = response_schemas()
+            document["components"]["securitySchemes"] = {"token": _TOKEN_SCHEME}
+            document["security"] = [{"token": []}, {}]  # the empty alternative: a server without `--auth`
             for operations in document["paths"].values():
                 for operation in operations.values():
                     for body in operation.get("requestBody", {}).get("content", {}).values():
@@ -74,7 +82,7 @@ def create_app(
     allowed_hosts: Collection[str] = (),
     policy: AccessPolicy | None = None,
     title: str = "",
-) -> FastAPI:
+) -> Application:
     """The application that serves `clusters`, which the caller closes.
 
     The `Host` of a request must be localhost, an IP address or in `allowed_hosts`. Without a `policy`,

@@ -11,6 +11,7 @@ import msgspec
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
+from ganger.api.cross_site import is_from_browser
 from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
 from ganger.domain.admission.documents import parse_json_value, read_documents
@@ -30,10 +31,6 @@ _READERS = ThreadPoolExecutor(2, "bodies")
 """Threads that read large bodies and YAML. Only one thread computes at a time, so more would not be
 faster."""
 
-_KUBECTL = "kubectl-command"
-"""A header of kubectl, whose `--raw` commands send no Content-Type. A web page of another site can leave out
-the Content-Type, too, but not send this header: the browser first asks this server, which refuses."""
-
 _JSON = "application/json"
 MEDIA_TYPES = (_JSON, "application/yaml")
 
@@ -47,7 +44,7 @@ async def parse_body_object(request: Request) -> dict[str, Any] | None:
     if not body.strip():
         return None
     media_type = media_type_of(request)
-    if not media_type and _KUBECTL in request.headers:
+    if not media_type and not is_from_browser(request.headers):  # decision 63
         media_type = _JSON
     if media_type == PROTOBUF:
         with suppress(UnknownKind):

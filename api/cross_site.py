@@ -68,6 +68,11 @@ class CrossSiteGuard:
         )
 
 
+def is_from_browser(headers: Headers) -> bool:
+    """Return whether a browser sent a request that has a body. No page can leave out both headers."""
+    return "origin" in headers or "sec-fetch-site" in headers
+
+
 class _HostPort(NamedTuple):
     """A normalized host name and its port; the port is empty for the scheme's default."""
 

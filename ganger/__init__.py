@@ -10,11 +10,16 @@ docs/architecture.md has the table of the folders. To read the code, start with 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from ganger.domain.errors import GangerError as GangerError
+    from ganger.domain.scheduling.cycle import decide as decide
+    from ganger.domain.state.reducer import apply as apply
+    from ganger.domain.state.reducer import fold as fold
+    from ganger.domain.state.state import State as State
     from ganger.history.log_pages import LogPage as LogPage
     from ganger.history.rejections import RejectionCounts as RejectionCounts
     from ganger.history.rejections import RejectionPage as RejectionPage
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
+    from ganger.library.opening import read_events as read_events
     from ganger.replay.replay import ReplayResult as ReplayResult
     from ganger.report.totals import Report as Report
     from ganger.whatif.whatif import WhatIf as WhatIf
@@ -30,9 +35,14 @@ _MODULES = {
     "RejectionPage": "ganger.history.rejections",
     "ReplayResult": "ganger.replay.replay",
     "Report": "ganger.report.totals",
+    "State": "ganger.domain.state.state",
     "StoryPage": "ganger.why.story.items",
     "WhatIf": "ganger.whatif.whatif",
+    "apply": "ganger.domain.state.reducer",
+    "decide": "ganger.domain.scheduling.cycle",
+    "fold": "ganger.domain.state.reducer",
     "open": "ganger.library.opening",
+    "read_events": "ganger.library.opening",
 }
 
 if not TYPE_CHECKING:  # else a type checker would accept any name

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from ganger.api.access import AccessPolicy
 from ganger.api.auth.reviews import KubernetesAuthority
-from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
+from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, AccessOptions, ServerOptions
 from ganger.api.auth.token_file import TokenFile
 from ganger.domain.errors import GangerError
 from ganger.sources.api_server.opening import resolve_cluster_access
@@ -22,9 +22,8 @@ class BadServerOptions(GangerError):
 
 
 @contextmanager
-def access_policy_from_options(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
+def access_policy_from_options(options: AccessOptions, cluster: str) -> Iterator[AccessPolicy]:
     """Yield the access policy for the options. Raises BadServerOptions, BadTokenFile, ClusterError."""
-    _check_tls(options.tls_cert, options.tls_key)
     if options.token_audiences and options.auth != KUBERNETES:
         raise BadServerOptions("--token-audience is only for --auth kubernetes")
     if "" in options.token_audiences:
@@ -55,7 +54,8 @@ def require_auth_if_exposed(options: ServerOptions, address: str) -> None:
         log.warning("without --tls-cert, tokens reach this server in plain text")
 
 
-def _check_tls(certificate: Path | None, key: Path | None) -> None:
+def check_tls(certificate: Path | None, key: Path | None) -> None:
+    """Raise BadServerOptions unless both files are None, or a certificate and its key."""
     if (certificate is None) != (key is None):
         raise BadServerOptions("give both --tls-cert and --tls-key")
     if certificate is None:

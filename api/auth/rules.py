@@ -23,7 +23,8 @@ _IN_NAMESPACE: Final = "namespaces/{namespace}/{kind}/{name}"
 _UI_RIGHT: Final = PathRight("get", "/ui")
 
 OPEN_PATHS: Final = frozenset(
-    "/livez /readyz /healthz /ui/style.css /ui/icon.svg /ui/scripts/{file} /ui/sign-in /ui/sign-out".split()
+    "/livez /readyz /healthz /ui/style.css /ui/icon.svg /ui/scripts/{file} /ui/sign-in /ui/sign-out "
+    "/docs/{file}".split()
 )
 """The routes that need no token."""
 

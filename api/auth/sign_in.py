@@ -13,7 +13,7 @@ from ganger.api.auth.reviews import KubernetesAuthority
 from ganger.api.auth.tokens import COOKIE, NoToken, parse_token
 from ganger.api.bodies import read_body
 from ganger.api.errors import unknown_route_error
-from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.links import DOCS, ROOT, Links
 from ganger.api.pages.templating import html_response
 from ganger.domain.errors import BadRequest, Refused
 from ganger.worker.error_status import http_status_code
@@ -21,7 +21,9 @@ from ganger.worker.error_status import http_status_code
 MAX_TOKEN_BYTES: Final = 4000
 """Browsers drop a cookie of more than 4096 bytes."""
 
-_OWN_PAGE: Final = re.compile(rf"(/clusters/[a-z0-9][a-z0-9.-]*)?{ROOT}(/\w[\w.%:-]*)*(\?[!-~]*)?", re.ASCII)
+_OWN_PAGE: Final = re.compile(
+    rf"(/clusters/[a-z0-9][a-z0-9.-]*)?({ROOT}|{DOCS})(/\w[\w.%:-]*)*(\?[!-~]*)?", re.ASCII
+)
 
 
 def _require_authority(request: Request) -> Authority:
@@ -72,12 +74,16 @@ def sign_out(request: Request) -> Response:
 
 
 def is_ui_path(path: str) -> bool:
-    return path in ("/", ROOT) or path.startswith(f"{ROOT}/")
+    return path in ("/", DOCS, ROOT) or path.startswith(f"{ROOT}/")
 
 
 def render_access_denied_page(request: Request, refusal: Refused) -> Response:
     """Render the sign-in page, with the reason why the request was denied."""
-    page = Links(request, None).to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
+    links = Links(request, None)
+    if request.scope["path"] == DOCS:
+        page = links.docs()
+    else:
+        page = links.to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
     query = request.scope["query_string"].decode(errors="replace")
     return _render_form(request, f"{page}?{query}" if query else page, refusal)
 

@@ -9,6 +9,7 @@ from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.tenants.texts import PageLink
 from ganger.domain.kube.kinds import Kind, find_kind
 
+DOCS = "/docs"
 ROOT = "/ui"
 
 
@@ -27,6 +28,10 @@ class Links:
     def api(self, path: str, **query: object) -> str:
         """Link to one of ganger's own routes; parameters that are None or empty are left out."""
         return _build_url(f"{self._prefix}/ganger/v1{path}", query)
+
+    def docs(self) -> str:
+        """Link to the page that describes the HTTP API."""
+        return f"{self._prefix}{DOCS}"
 
     def cluster(self, name: str) -> str:
         """Link to the first page of another cluster."""

@@ -17,7 +17,7 @@ router = APIRouter(prefix=ROOT, include_in_schema=False)
 def style(request: Request) -> Response:
     """All style sheets as one, in the order of their names."""
     sheets = (path.read_bytes() for path in sorted(STATIC.glob("*.css")))
-    return _etag_response(request, b"\n".join(sheets), "text/css")
+    return etag_response(request, b"\n".join(sheets), "text/css")
 
 
 @router.get("/scripts/{file}")
@@ -25,16 +25,16 @@ def script(request: Request, file: str) -> Response:
     """One JavaScript module. It can import another as `./other.js`."""
     if file not in SCRIPTS:
         raise NotFound(f"there is no script {file}")
-    return _etag_response(request, (STATIC / file).read_bytes(), "text/javascript")
+    return etag_response(request, (STATIC / file).read_bytes(), "text/javascript")
 
 
 @router.get("/icon.svg")
 def icon(request: Request) -> Response:
     """The icon of the pages in tabs and bookmarks."""
-    return _etag_response(request, (STATIC / "icon.svg").read_bytes(), "image/svg+xml")
+    return etag_response(request, (STATIC / "icon.svg").read_bytes(), "image/svg+xml")
 
 
-def _etag_response(request: Request, body: bytes, media_type: str) -> Response:
+def etag_response(request: Request, body: bytes, media_type: str) -> Response:
     """Respond with `body` and its ETag, or 304. Browsers always revalidate, so upgrades show at once."""
     tag = f'"{sha256(body).hexdigest()}"'
     headers = {"ETag": tag, "Cache-Control": "no-cache", "X-Content-Type-Options": "nosniff"}

@@ -1,4 +1,4 @@
-"""`ganger.open`: determines which kind of source is meant, and opens it."""
+"""Opens sources: `ganger.open` determines which kind is meant, and `ganger.read_events` reads a log file."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -8,9 +8,12 @@ from pathlib import Path
 from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import read_job_kinds
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
+from ganger.domain.log.events import Event
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.library.opened_cluster import OpenedCluster
+from ganger.replay.replay import ArchivedLog
 from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin
 
@@ -69,3 +72,15 @@ def _settings_for_source(
         tuple(map(Path, places)), context, None if kubeconfig is None else Path(kubeconfig)
     )
     return Settings(DEFAULT_STORE, DEFAULT_CLUSTER, observed)
+
+
+def read_events(path: StrPath) -> list[Event]:
+    """Return all events of an exported log, oldest first, for `fold` and `apply`. Raises GangerError."""
+    set_plugin_loader(load_installed_plugin)  # `decide` needs the plugins that the log's configuration names
+    log = ArchivedLog(path)
+    with silence_cli_output():
+        if log.beginning() is not None:
+            raise CannotDo(
+                f"{path}: the log must begin at position 1, but it was pruned or exported with --since"
+            )
+        return [EVENT_READER.decode_event(stored.type, stored.line) for stored in log.events()]

@@ -1,7 +1,5 @@
 """The example bodies in the OpenAPI document."""
 
-from html import unescape
-
 from support.running.api_world import GROUPS, NODES, PODS, Api
 
 
@@ -29,4 +27,3 @@ def test_posting_the_openapi_examples_creates_a_gang_that_is_bound(api: Api) -> 
         api.post(path, examples[path])
     api.settle()
     assert [each["spec"].get("nodeName") for each in api.get(PODS)["items"]] == ["gpu-1", "gpu-1"]
-    assert '"podGroupName": "train"' in unescape(api.client.get("/docs").text)

@@ -33,14 +33,6 @@ def test_every_openapi_operation_has_a_summary_and_status_as_422_schema(api: Api
             ), (method, path)
 
 
-def test_the_docs_page_needs_no_network(api: Api) -> None:
-    page = api.client.get("/docs").text
-    assert "<script" not in page
-    assert not re.search(r"https?://", page)
-    for path in api.app.openapi()["paths"]:
-        assert f"<code>{path}</code>" in page
-
-
 def test_every_path_placeholder_is_declared_as_an_openapi_parameter(api: Api) -> None:
     for path, operations in api.app.openapi()["paths"].items():
         for method, operation in operations.items():

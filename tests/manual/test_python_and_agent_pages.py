@@ -15,8 +15,8 @@ from support.paths import REPO
 
 
 @pytest.mark.slow
-def test_python_example_prints_what_its_page_shows(golden_page):
-    page = REPO / "docs/python.md"
+@pytest.mark.parametrize("page", [REPO / "docs/python.md", REFERENCE / "python.md"], ids=["guide", "core"])
+def test_python_example_prints_what_its_page_shows(golden_page, page):
     (example,) = python_blocks(page)
     printed = subprocess.check_output([sys.executable, "-c", example], cwd=REPO, text=True)
     golden_page(page, with_generated(page, {"output": f"```text\n{printed}```"}))

@@ -42,6 +42,7 @@ def test_settings_reference_is_current(golden_page):
 
 def test_settings_reference_names_every_variable_of_the_source():
     paths = [path for folder in (REPO / "ganger").iterdir() for path in folder.glob("**/*.py")]
+    paths += (REPO / "ganger").glob("*.py")
     source = "".join(path.read_text(encoding="utf-8") for path in paths)
     documented = re.findall(r"\| `(GANGER_\w+)`", PAGE.read_text(encoding="utf-8"))
     assert set(documented) == set(re.findall(r'"(GANGER_\w+)"', source))

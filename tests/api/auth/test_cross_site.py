@@ -1,13 +1,18 @@
 """What web pages of other sites make a browser send is refused, and other programs notice nothing."""
 
+import json
+import queue
+
 import httpx2
 import pytest
-from fastapi.responses import PlainTextResponse
+from fastapi.responses import HTMLResponse, PlainTextResponse
 from fastapi.testclient import TestClient
+from playwright.sync_api import Browser
 
 from ganger.api.cross_site import CrossSiteGuard
 from support.objects.build import pod
 from support.running.api_world import GANGER_V1, PODS, Api, status_of
+from support.running.threaded_server import listening
 
 OTHER_SITE = (403, "Forbidden", "requests by web pages of other sites are refused")
 
@@ -112,12 +117,20 @@ def test_cross_site_navigation_is_allowed_for_get_but_not_post(api: Api) -> None
 
 
 @pytest.mark.parametrize(
-    "media_type", [None, "", "text/plain", "text/plain; a=application/json", "multipart/form-data"]
+    "headers",
+    [
+        {"Origin": "http://localhost"},
+        {"Sec-Fetch-Site": "same-origin"},
+        {"Content-Type": "", "Origin": "http://localhost"},
+        {"Content-Type": "text/plain"},
+        {"Content-Type": "text/plain; a=application/json"},
+        {"Content-Type": "multipart/form-data"},
+    ],
+    ids=str,
 )
-def test_body_with_missing_or_form_content_type_returns_415(api: Api, media_type: str | None) -> None:
+def test_body_of_a_form_or_of_a_browser_without_a_type_returns_415(api: Api, headers: dict[str, str]) -> None:
     """A page of another site can send these types, or none, without a CORS preflight."""
     api.post(PODS, pod("p"))
-    headers = {} if media_type is None else {"Content-Type": media_type}
     for method in ("POST", "PUT", "PATCH", "DELETE"):
         path = PODS if method == "POST" else f"{PODS}/p"
         assert api.refused(method, path, content=b"{}", headers=headers)[:2] == (415, "UnsupportedMediaType")
@@ -129,3 +142,38 @@ def test_request_without_a_body_needs_no_content_type(api: Api) -> None:
     api.post(PODS, pod("p"))
     assert api.client.post(f"{GANGER_V1}/whatif").status_code == 200
     assert api.client.delete(f"{PODS}/p").status_code == 200
+
+
+def test_body_of_another_program_without_a_type_is_read_as_json(api: Api) -> None:
+    assert api.client.post(PODS, content=json.dumps(pod("p"))).status_code == 201
+    assert api.refused("POST", PODS, content=b"kind: Pod")[:2] == (400, "BadRequest")
+
+
+SEND_WITHOUT_A_TYPE = [
+    "fetch(url, {method: 'POST', mode: 'no-cors', body: new Blob([body])})",
+    "fetch(url, {method: 'POST', mode: 'no-cors', body: new Blob([body]), referrerPolicy: 'no-referrer'})",
+    "navigator.sendBeacon(url, new Blob([body]))",
+]
+
+
+def test_a_page_of_another_site_cannot_write_in_a_real_browser(api: Api, chromium: Browser) -> None:
+    answers = queue.SimpleQueue()  # the browser hides them from the page
+
+    async def recording_app(scope, receive, send):
+        async def record(message):
+            if message["type"] == "http.response.start":
+                answers.put((scope["method"], dict(scope["headers"]).get(b"content-type"), message["status"]))
+            await send(message)
+
+        await api.app(scope, receive, record)
+
+    with (
+        listening(recording_app) as url,
+        listening(HTMLResponse("<title>Another site</title>")) as other_url,
+        chromium.new_page() as page,
+    ):
+        page.goto(other_url.replace("127.0.0.1", "localhost"))
+        for call in SEND_WITHOUT_A_TYPE:
+            page.evaluate(f"([url, body]) => void {call}", [url + PODS, json.dumps(pod("p"))])
+            assert answers.get(timeout=60) == ("POST", None, 403), call
+    assert api.served.cluster.log.head().position == 0
