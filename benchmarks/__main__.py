@@ -16,6 +16,7 @@ MODULES = {
     "pod_rules": ("P13",),
     "cycle": ("P16", "P19"),
     "history": ("P17", "P18"),
+    "rejections": ("P150", "P151", "P152"),
     "preemption": ("P22",),
     "topology": ("P15", "P23", "P26"),
     "kube": ("P20", "P21", "P24"),

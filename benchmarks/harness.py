@@ -26,7 +26,12 @@ class Row:
     unit: str
 
 
-def median_ratio(ours: Callable[[], object], reference: Callable[[], object], runs: int = 5) -> float:
+def median_ratio(
+    ours: Callable[[], object],
+    reference: Callable[[], object],
+    runs: int = 5,
+    timer: Callable[[], float] = time.perf_counter,
+) -> float:
     """How many times faster than `reference` `ours` is, by the medians of `runs` alternating runs.
 
     Both run once before.
@@ -36,16 +41,16 @@ def median_ratio(ours: Callable[[], object], reference: Callable[[], object], ru
     taken: tuple[list[float], list[float]] = ([], [])
     for _ in range(runs):
         for work, times in zip((ours, reference), taken, strict=True):
-            times.append(_seconds(work))
+            times.append(_seconds(work, timer))
     return statistics.median(taken[1]) / statistics.median(taken[0])
 
 
-def _seconds(work: Callable[[], object]) -> float:
+def _seconds(work: Callable[[], object], timer: Callable[[], float]) -> float:
     gc.collect()
     gc.disable()
     try:
-        start = time.perf_counter()
+        start = timer()
         work()
-        return time.perf_counter() - start
+        return timer() - start
     finally:
         gc.enable()

@@ -1,15 +1,18 @@
 """Sample logs: gangs of four that are created, start, run and end, one after the other."""
 
 from collections.abc import Callable, Iterator
+from functools import partial
 from itertools import count, islice
 from typing import Any
 from uuid import NAMESPACE_OID, uuid5
 
 from msgspec import Raw
+from msgspec.structs import asdict
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import (
+    ClusterObserved,
     GroupAttempted,
     GroupFinding,
     NodeAdded,
@@ -18,7 +21,9 @@ from ganger.domain.log.events import (
     PodDeleted,
     PodGroupAdded,
     PodGroupDeleted,
+    PodPlaced,
     PodUpdated,
+    VerdictObserved,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
@@ -70,6 +75,42 @@ def gpu_jobs() -> Iterator[EventBatch]:
         yield EventBatch(
             drafts=[encode_event_for_append(payload, actor="bench") for payload in payloads], at=at
         )
+
+
+def recorded_jobs(nodes: int, live_gangs: int) -> Iterator[EventBatch]:
+    """Yield a record without end. Every ten seconds, a gang is rejected, and then replaces the oldest."""
+    for gang in count():
+        at = parse_rfc3339(BORN) + gang * 10 * SECOND
+        payloads: list[Any] = []
+        if gang == 0:
+            payloads += [ClusterObserved(source="api"), *map(_node_added, range(nodes))]
+        for payload in _one_gang(gang, 0, nodes, born=rfc3339(at)):
+            match payload:
+                case GroupAttempted():
+                    payloads += _verdicts(gang, nodes, at)
+                    if gang >= live_gangs:
+                        payloads += _end_of_gang(gang - live_gangs, nodes)
+                case PodBound():
+                    payloads.append(PodPlaced(**asdict(payload)))
+                case _:
+                    payloads.append(payload)
+        yield EventBatch(drafts=[encode_event_for_append(each, actor="observer") for each in payloads], at=at)
+
+
+def _verdicts(gang: int, nodes: int, at: int) -> Iterator[VerdictObserved]:
+    name = f"job-{gang:06}"
+    full_nodes = 1 + gang % (nodes - 1)
+    reasons = f"{full_nodes} Insufficient cpu, {nodes - full_nodes} node(s) had untolerated taint(s)"
+    message = f"0/{nodes} nodes are available: {reasons}."
+    verdict = partial(
+        VerdictObserved, message=message, reason="Unschedulable", scheduler="default-scheduler", since=at
+    )
+    for index in range(GANG):
+        pod = f"{name}-{index}"
+        yield verdict(
+            condition="PodScheduled", group=f"default/{name}", subject=f"Pod/default/{pod}", uid=_uid(pod)
+        )
+    yield verdict(condition="PodGroupInitiallyScheduled", subject=f"PodGroup/default/{name}", uid=_uid(name))
 
 
 def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
@@ -143,14 +184,14 @@ def _one_gang(
         yield _status(group, pod, _node_of(gang, index, nodes), "Running", born)
 
 
-def _end_of_gang(gang: int) -> Iterator[Any]:
+def _end_of_gang(gang: int, nodes: int = NODES) -> Iterator[Any]:
     name = f"job-{gang:06}"
     group = f"default/{name}"
     for index in range(GANG):
-        yield _status(group, f"{name}-{index}", _node_of(gang, index), "Succeeded")
+        yield _status(group, f"{name}-{index}", _node_of(gang, index, nodes), "Succeeded")
     for index in range(GANG):
         pod = f"{name}-{index}"
-        yield PodDeleted(group=group, key=f"default/{pod}", node=_node_of(gang, index), uid=_uid(pod))
+        yield PodDeleted(group=group, key=f"default/{pod}", node=_node_of(gang, index, nodes), uid=_uid(pod))
     yield PodGroupDeleted(key=group, uid=_uid(name))
 
 

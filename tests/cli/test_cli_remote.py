@@ -123,6 +123,19 @@ def test_timeline_prints_the_same_from_server_and_store(
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
+@pytest.mark.parametrize(
+    "words", [["-A"], ["pg/big", "-o", "json"], ["--by", "reason"], ["--order", "newest", "--limit", "1"]]
+)
+def test_rejections_prints_the_same_from_server_and_store(
+    position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: list[str]
+) -> None:
+    monkeypatch.setattr("ganger.cli.source.client.HISTORY_PAGE_SIZE", 1)
+    local = ganger("rejections", *words)
+
+    assert "Insufficient" in local.out
+    assert ganger("rejections", *words, "--server", reader) == local
+
+
 def test_history_from_a_server_is_complete_across_pages(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -19,11 +19,11 @@ NO_CPU = "0/1 nodes are available: 1 Insufficient cpu."
 
 
 class Advising:
-    """The cluster `default` of `store`, as it is recorded. `listed` are the objects of its first list."""
+    """The cluster `stream` of `store`, as it is recorded. `listed` are the objects of its first list."""
 
-    def __init__(self, store: Store, *listed: Manifest) -> None:
+    def __init__(self, store: Store, *listed: Manifest, stream: str = "default") -> None:
         self.clock = VirtualClock(VIRTUAL_START_US)
-        self.cluster = Cluster.open(store, "default", clock=self.clock)
+        self.cluster = Cluster.open(store, stream, clock=self.clock)
         self.writer = RecordWriter(self.cluster, "uid-of-kube-system")
         self.adviser = Adviser(self.cluster)
         self.write(added(*listed))

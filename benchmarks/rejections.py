@@ -1,0 +1,57 @@
+"""The list and the counts of rejections in a growing record, in CPU time.
+
+The cluster has 1,000 nodes and 3,000 running Pods. A gang of four comes every ten seconds. Its scheduler
+rejects it once, and places it when the oldest gang has ended.
+"""
+
+import time
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
+from typing import Final
+
+from benchmarks.harness import THE_COST, Row, median_ratio
+from benchmarks.sample_logs import folded, recorded_jobs
+from benchmarks.workbench import scratch_store
+from ganger.history.rejections import Paging, RejectionFilter, count_rejections, list_rejections
+from ganger.store.engine import Store
+from ganger.store.log import EventLog
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+
+OLD_EVENTS: Final = 500_000
+YOUNG_EVENTS: Final = 50_000
+LAST_HOUR: Final = RejectionFilter(since="1h")
+
+
+def measure() -> list[Row]:
+    """Measure the rows of this module."""
+    with scratch_store(durable=False) as old_store, scratch_store(durable=False) as young_store:
+        old = _record(old_store, OLD_EVENTS)
+        young = _record(young_store, YOUNG_EVENTS)
+        page = partial(list_rejections, wanted=LAST_HOUR, paging=Paging(limit=100))
+        counts = partial(count_rejections, wanted=LAST_HOUR, by="reason")
+        assert len(page(old).items) == len(page(young).items) == 100
+        assert counts(old).rejections == counts(young).rejections == 361
+        page_cost = _cost(partial(page, old), partial(page, young), runs=21)
+        counts_cost = _cost(partial(counts, old), partial(counts, young), runs=21)
+        all_cost = _cost(partial(counts, old, wanted=RejectionFilter()), partial(folded, old.log), runs=3)
+    size = f"{OLD_EVENTS:,} events"
+    young_size = f"with {YOUNG_EVENTS:,}"
+    return [
+        Row("P150", f"a page of the last hour's rejections, {size}", young_size, page_cost, THE_COST),
+        Row("P151", f"the counts of the last hour's rejections, {size}", young_size, counts_cost, THE_COST),
+        Row("P152", f"the counts of all rejections, {size}", "a fold of the log", all_cost, THE_COST),
+    ]
+
+
+def _record(store: Store, events: int) -> Cluster:
+    log = EventLog(store, "default")
+    batches = recorded_jobs(nodes=1_000, live_gangs=750)
+    while log.head().position < events:
+        log.append_all(list(islice(batches, 20)))
+    return Cluster.open(store, "default", clock=VirtualClock(log.head().at))
+
+
+def _cost(ours: Callable[[], object], reference: Callable[[], object], *, runs: int) -> float:
+    return 1 / median_ratio(ours, reference, runs, timer=time.process_time)

@@ -1,0 +1,83 @@
+"""The route of rejections: its items, bad input, pruned periods and tenants."""
+
+import pytest
+
+from ganger.replay.exporting.retention import prune
+from support.objects.build import node, pod
+from support.running.advising import NO_CPU, Advising, refused
+from support.running.api_world import GANGER_V1
+from support.running.tokens import bearer, require_tokens
+
+ROUTE = f"{GANGER_V1}/rejections"
+
+
+@pytest.fixture(autouse=True)
+def record(sqlite_store, api):
+    recorder = Advising(sqlite_store, node("n1"))
+    recorder.see(refused(pod("ours", cpu="9")))
+    recorder.see(refused(pod("theirs", namespace="lab"), "0/1 nodes are available: 1 Too many pods."))
+    api.served.cluster.refresh()
+    return recorder
+
+
+def test_page_has_readable_items_and_leads_to_the_next_page(api):
+    page = api.get(f"{ROUTE}?limit=1")
+    assert page["items"] == [
+        {
+            "position": page["next"],
+            "time": "2026-01-01T00:00:03.000000Z",
+            "namespace": "default",
+            "gang": "Pod/default/ours",
+            "scheduler": "default-scheduler",
+            "outcome": "unschedulable",
+            "reasons": ["Insufficient cpu"],
+            "message": NO_CPU,
+        }
+    ]
+    assert "why -A --at" in page["notes"][-1]
+    last_page = api.get(f"{ROUTE}?limit=1&after={page['next']}")
+    assert [each["gang"] for each in last_page["items"]] == ["Pod/lab/theirs"]
+    assert last_page == api.get(f"{ROUTE}?object=po/theirs&namespace=lab&reason=too many pods")
+
+
+@pytest.mark.parametrize(
+    ("query", "code", "message"),
+    [
+        ("by=node", 400, 'by: Invalid value: "node": must be one of reason, namespace, gang'),
+        ("since=1h&until=2h", 400, 'since: Invalid value: "1h": must be at or before until, which is 2h'),
+        ("since=2&until=1", 400, "must be at or before until"),
+        ("object=ours", 400, "must be of the form KIND/NAMESPACE/NAME"),
+        ("object=node/n1", 400, "must be a Pod, a PodGroup, a CompositePodGroup or a job"),
+        ("object=pod/missing", 404, '"missing" not found'),
+        ("after=999", 410, "is in the future"),
+    ],
+)
+def test_bad_input_is_refused_with_its_rule(api, query, code, message):
+    actual_code, _, actual_message = api.refused("GET", f"{ROUTE}?{query}")
+    assert actual_code == code
+    assert message in actual_message
+
+
+def test_pruned_period_says_so(api, record):
+    ours, theirs = api.get(ROUTE)["items"]
+    prune(record.cluster, theirs["position"] - 1)
+    for query in ("", "by=reason", "since=1", f"since={ours['time']}"):
+        assert "were pruned" in api.get(f"{ROUTE}?{query}")["notes"][0]
+    assert "pruned" not in api.get(f"{ROUTE}?since={theirs['time']}")["notes"][0]
+    for until in (ours["position"], "1h"):
+        code, _, message = api.refused("GET", f"{ROUTE}?until={until}")
+        assert code == 410
+        assert "was pruned: the log begins after position" in message
+
+
+def test_reader_of_one_namespace_gets_only_its_items_and_counts(api, tmp_path):
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
+    page = api.get(f"{ROUTE}?limit=1", **bearer("ada"))
+    assert [each["gang"] for each in page["items"]] == ["Pod/default/ours"]
+    assert page["next"] is None
+    counts = api.get(f"{ROUTE}?by=reason", **bearer("ada"))
+    assert counts["items"] == [{"name": "Insufficient cpu", "rejections": 1, "gangs": 1}]
+    assert (counts["rejections"], counts["gangs"]) == (1, 1)
+    assert "in which you may list Pods" in counts["notes"][0]
+    for query in ("namespace=lab", "object=pod/lab/theirs", "object=job/lab/missing"):
+        assert api.refused("GET", f"{ROUTE}?{query}", headers=bearer("ada"))[0] == 403
