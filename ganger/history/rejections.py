@@ -287,6 +287,9 @@ def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
 def _notes(cluster: Cluster, wanted: RejectionFilter, period: Period, *, is_empty: bool) -> Iterator[str]:
     if period.after < cluster.log.position_before_start():
         yield f"Earlier rejections were pruned, or not exported: {_describe_log_start(cluster)}."
+    head = cluster.log.head()
+    if head.position and head.at < period.since_us:
+        yield f"The log ends before this period, at {rfc3339(head.at)}."
     yield from gap_notes(cluster.log, period.since_us, period.until_us)
     if wanted.can_see_namespace is not None and not wanted.namespace and wanted.object is None:
         yield PARTIAL_NOTE

@@ -70,6 +70,12 @@ def test_pruned_period_says_so(api, record):
         assert "was pruned: the log begins after position" in message
 
 
+def test_period_after_the_log_says_when_the_log_ends(api):
+    page = api.get(f"{ROUTE}?since=2026-02-01T00:00:00Z")
+    assert page["items"] == []
+    assert page["notes"][0] == "The log ends before this period, at 2026-01-01T00:00:06Z."
+
+
 def test_reader_of_one_namespace_gets_only_its_items_and_counts(api, tmp_path):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
     page = api.get(f"{ROUTE}?limit=1", **bearer("ada"))
