@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 import pytest
-from hypothesis import given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.describing.rejection_reasons import attempt_reasons
@@ -182,7 +182,7 @@ def check_counts(cluster, wanted, scanned, by):
 @pytest.mark.slow
 @pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
 @pytest.mark.parametrize("make_cluster", [simulate, record])
-@settings(max_examples=rounds(2, full=30))
+@settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(seed=st.integers(0))
 def test_rejections_agree_with_a_scan_of_the_exported_log(new_log, make_cluster, is_pruned, seed):
     random = Random(seed)
