@@ -106,7 +106,7 @@ def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
     top = {name.split("/")[0] for name in names}
     assert {name for name in top if not name.endswith(".dist-info")} == {"ganger", "ganger_testing"}
     inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
-    assert inside == {"__init__.py", "py.typed", *INSIDE}
+    assert inside == {"__init__.py", "__main__.py", "asgi.py", "py.typed", *INSIDE}
 
 
 def test_wheel_has_a_subpackage_that_was_added_later(names: set[str]) -> None:
