@@ -67,7 +67,9 @@ class _JobListRow(NamedTuple):
         """Return why the job waits: the summary and first detail, plus the next after a colon."""
         if self.cause is None:
             return ""
-        text = self.cause.summary
+        text = self.cause.summary_with_standing
+        if self.cause.summary in self.cause.clauses:
+            return text
         for index, clause in enumerate(self.cause.clauses):
             text += f" {clause}" if index else f": {clause}"
             if not clause.endswith(":"):

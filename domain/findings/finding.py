@@ -10,6 +10,8 @@ from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
 from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.findings.shortage_words import describe_shortage, shortage_details
 
 
 class Stage(enum.StrEnum):
@@ -182,6 +184,9 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
     a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
 
+    A lack of room has its figures in `shortage`, and `clauses` has only further facts. The answer sets
+    `standing`, such as `waits its turn`, and `is_detail` for a cause that passes while another cause lasts.
+
     Two fields list codes of other findings, which an answer need not contain:
 
     - `results_from` lists this finding's causes, which are shown first. A stage stands for all its blocking
@@ -205,16 +210,36 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     is_unmodelled: bool = False
     never: bool = False
     topic: Topic | None = None
+    shortage: NodeShortage | None = None
+    standing: str = ""
+    is_detail: bool = False
 
     @property
     def stage(self) -> Stage:
         return Stage(self.code.partition(".")[0])
 
     @property
+    def facts(self) -> tuple[Phrase, ...]:
+        """The whole cause, which can be read without the summary."""
+        if self.shortage is None:
+            return self.clauses
+        return describe_shortage(self.shortage), *shortage_details(self.shortage), *self.clauses
+
+    def with_shortage(self, shortage: NodeShortage) -> "Finding":
+        """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
+        is_whole_cause = self.needs_change and not shortage.runs_in_turn
+        summary = describe_shortage(shortage) if is_whole_cause else self.summary
+        row = shortage.rows[0]
+        resource = row.resource if row.usable else self.resource
+        return msgspec.structs.replace(self, summary=summary, shortage=shortage, resource=resource)
+
+    @property
     def sentence(self) -> Phrase:
         """The summary and the clauses joined into one sentence. No `;` follows a clause ending in `:`."""
-        words, gap = list(self.summary), ": " if self.summary else ""
-        for clause in self.clauses:
+        facts = self.facts
+        words = [] if self.summary in facts else list(self.summary)
+        gap = ": " if words else ""
+        for clause in facts:
             words += (gap, *clause)
             gap = " " if _ends_with_colon(clause) else "; "
         return tuple(words)

@@ -6,6 +6,7 @@ import msgspec
 
 from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.findings.shortage import Horizon, NodeShortage, Unit
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 
@@ -30,6 +31,21 @@ class ShownWarning(ShownQuote, frozen=True, kw_only=True):
     """The subjects of the objects about which the same was said."""
     last: str
     """When the program last said so, in RFC 3339. Empty if it gave no time."""
+
+
+class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
+    """The first count by which a job lacks room. Under a topology constraint, it is for the best domain."""
+
+    resource: str
+    """The scarcest resource."""
+    unit: Unit
+    """What the figures count: `nodes`, `pods`, or an `amount` of the resource in base units."""
+    needed: int
+    """What the job needs, beyond what it has."""
+    room: int
+    """What there is for the job at `horizon`."""
+    horizon: Horizon
+    """`now`, `atBest` (after the jobs that can end have ended), or `ifEmpty` (without any other job)."""
 
 
 class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
@@ -57,6 +73,21 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """Whether another finding says the same more exactly."""
     topic: Topic | msgspec.UnsetType = msgspec.UNSET
     """Marks a finding that is no cause, such as a `note`. Left out for a cause."""
+    shortage: ShownShortage | msgspec.UnsetType = msgspec.UNSET
+    """The figures of a lack of room. Left out if no count explains the cause."""
+    standing: str | msgspec.UnsetType = msgspec.UNSET
+    """How the job stands among the others, such as `waits its turn, behind 3 jobs`. Only in the headline."""
+    level: int = 1
+    """2 for a cause that passes by itself while another cause lasts. The default answer leaves it out."""
+
+    @property
+    def further_clauses(self) -> tuple[str, ...]:
+        """The clauses to show below the summary. That of a shortage is also its first clause."""
+        return tuple(clause for clause in self.clauses if clause != self.summary)
+
+    @property
+    def summary_with_standing(self) -> str:
+        return f"it {self.standing}; {self.summary}" if self.standing else self.summary
 
     @property
     def details(self) -> str:
@@ -104,20 +135,34 @@ class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
 
 def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     """Turn `finding` into text for `audience`, without the objects that this reader may not see."""
-    summary, clauses = audience.render(finding.summary), tuple(map(audience.render, finding.clauses))
-    refs = (*finding.objects, *refs_in((finding.summary, *finding.clauses)))
+    facts = finding.facts
+    refs = (*finding.objects, *refs_in((finding.summary, *facts)))
     return ShownFinding(
         stage=finding.stage,
         code=finding.code,
         status=finding.status,
         text=audience.render(finding.sentence),
-        summary=summary,
-        clauses=clauses,
+        summary=audience.render(finding.summary),
+        clauses=tuple(map(audience.render, facts)),
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
         said=None if finding.said is None else _render_quote(finding.said),
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
         topic=finding.topic or msgspec.UNSET,
+        shortage=msgspec.UNSET if finding.shortage is None else _render_shortage(finding.shortage),
+        standing=finding.standing or msgspec.UNSET,
+        level=2 if finding.is_detail else 1,
+    )
+
+
+def _render_shortage(shortage: NodeShortage) -> ShownShortage:
+    row = shortage.rows[0]
+    return ShownShortage(
+        resource=row.resource,
+        unit=row.unit,
+        needed=row.needed,
+        room=row.room[shortage.horizon],
+        horizon=shortage.horizon,
     )
 
 

@@ -22,14 +22,13 @@ from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_from_expected_pods
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.domain.workloads.jobs.owners import controller_reference, is_daemon_or_mirror_pod, owning_job_of
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.worker.cluster import Cluster, random_uid
 
-_MIRROR_ANNOTATION: Final = "kubernetes.io/config.mirror"
 _TEMPLATE_METADATA: Final = ("annotations", "labels", "namespace", "ownerReferences")
 
 
@@ -94,7 +93,7 @@ class Drain:
             _, manifest = self._left.pop(pod.key)
             metadata = manifest["metadata"]
             batch.remove(POD, pod.key)
-            if replaced := _controller_reference(metadata) is not None:
+            if replaced := controller_reference(metadata) is not None:
                 again.append(
                     replacement_pod_event(manifest, pod.name, random_uid(), batch.now, group=pod.group)
                 )
@@ -180,16 +179,6 @@ def active_pods_on_nodes(cluster: Cluster, nodes: Collection[str]) -> list[tuple
     return [(pod, manifests[pod.manifest]) for pod in sorted(pods, key=lambda pod: pod.key)]
 
 
-def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
-    """Return True for a DaemonSet Pod or a mirror Pod (recorded ones are recognized by a Node owner)."""
-    metadata = manifest["metadata"]
-    owner = _controller_reference(metadata) or {}
-    is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
-    return (
-        is_daemon or owner.get("kind") == "Node" or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
-    )
-
-
 def replacement_pod_event(
     manifest: Mapping[str, Any],
     name: str,
@@ -208,10 +197,6 @@ def replacement_pod_event(
     body = {**manifest, "metadata": metadata, "spec": spec, "status": {"phase": "Pending"}}
     key = f"{metadata['namespace']}/{name}"
     return PodAdded(key=key, group=group, node=node, object=Raw(canonical_json(body)))
-
-
-def _controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)
 
 
 def _pods_covered_by_budget(budget: DisruptionBudget, state: State) -> list[Pod]:

@@ -122,9 +122,7 @@ class Submission(NamedTuple):
         shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in shown)
         doubts = (
-            audience.render(join_phrases(each.clauses, "; "))
-            for each in findings
-            if each.leaves_placement_open
+            audience.render(join_phrases(each.facts, "; ")) for each in findings if each.leaves_placement_open
         )
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")

@@ -65,7 +65,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     @property
     def cause(self) -> str:
         """Return why the job would not start, or why ganger cannot tell."""
-        causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
+        causes = (each.summary_with_standing for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
 
     def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":

@@ -23,6 +23,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import with_ample_extender_resources
+from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
@@ -58,7 +59,7 @@ def with_remedies(
     shown = filter(None, (_commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
     return replace(
         job,
-        findings=_with_reworded_main_finding(job, search.findings[0]) if search.findings else job.findings,
+        findings=_findings_as_in_why(job, case, search.findings) if search.findings else job.findings,
         outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
         would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
@@ -82,12 +83,18 @@ def _remedies_ignoring_bound_pods(
     ]
 
 
-def _with_reworded_main_finding(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
-    """Return the job's findings, the first replaced by the wording of `main` if their codes match."""
-    if not job.findings or job.findings[0].code != main.code:
+def _findings_as_in_why(
+    job: SubmittedJob, case: Case, findings: Sequence[Finding]
+) -> tuple[ShownFinding, ...]:
+    """Return the job's findings with the headline of `why`, if both have found the same first cause."""
+    if not job.findings or job.findings[0].code != findings[0].code:
         return job.findings
-    first, *others = job.findings
-    return (replace(render_finding(main, Audience(job.namespace)), status=first.status), *others)
+    main, *others = lasting_cause_first(case, findings, prospect_of(case, findings))
+    headline = replace(render_finding(main, Audience(job.namespace)), status=job.findings[0].status)
+    passing = {each.code for each in others if each.is_detail}
+    replaced = next((each for each in job.findings if each.code == main.code), None)
+    kept = (each for each in job.findings if each is not replaced)
+    return headline, *(replace(each, level=2) if each.code in passing else each for each in kept)
 
 
 def _fork_only_objects(job: JobView, before: State) -> Iterator[Ref]:

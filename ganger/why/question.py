@@ -20,7 +20,7 @@ from ganger.history.wait import summarize_wait
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
-from ganger.why.answer.outlook import with_outlook_in_headline
+from ganger.why.answer.outlook import with_outlook
 from ganger.why.answer.status import first_finding_with_code
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.past_cluster import PastCluster
@@ -148,7 +148,7 @@ def findings_with_remedies(case: Case, budget: _Budget, *, all_pods: bool = Fals
     found = with_remedies(
         case, with_stalled_jobs_in_the_way(case, findings_of(case)), budget, all_pods=all_pods
     )
-    findings = with_waiting_advice(case, with_outlook_in_headline(case, found.findings))
+    findings = with_waiting_advice(case, with_outlook(case, found.findings))
     if budget is not None and not found.plugin_error:
         findings = with_next_steps(case, findings)
     return found._replace(findings=findings)

@@ -41,6 +41,8 @@ _NAMED_ABOVE: Final = tuple(
     for child, pattern in reader.child_names
 )
 
+_MIRROR_ANNOTATION: Final = "kubernetes.io/config.mirror"
+
 
 class OwnerRef(NamedTuple):
     """A reference to an owner in the same namespace. `qualified` is its kind, with its group if known."""
@@ -137,3 +139,17 @@ def normalize_kind(text: str) -> str:
     word = f"{word[:-3]}y" if word.endswith("ies") else word
     word = word[:-1] if word.endswith("s") and not word.endswith("ss") else word
     return "vcjob" if word == "job" and group.endswith("volcano.sh") else word
+
+
+def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
+    """Return True for a DaemonSet Pod or a mirror Pod (recorded ones are recognized by a Node owner)."""
+    metadata = manifest["metadata"]
+    owner = controller_reference(metadata) or {}
+    is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
+    return (
+        is_daemon or owner.get("kind") == "Node" or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
+    )
+
+
+def controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
+    return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)

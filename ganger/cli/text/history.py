@@ -67,7 +67,7 @@ def _cause_lines(item: StoryItem, printed: set[str], *, wide: bool) -> Iterator[
             printed.update(each.clauses[:1] or (each.text,))
             if wide or each.summary not in item.text:
                 yield f"{each.code} ({each.status}): " * wide + each.summary
-            yield from each.clauses
+            yield from each.further_clauses
     if not wide and item.message and item.message not in printed and item.message not in item.text:
         printed.add(item.message)
         yield f"first attempt: {item.message}"

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from ganger.cli.console import STATUS_COLOURS
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
 from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.wording import shorten_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
@@ -76,11 +77,7 @@ def add_causes(
         passages += [(label, wrap_lines(each.text, width)) for label, each in others]
         page.add_field_if_set(*counts)
     else:
-        if answer.outlook is Outlook.WAITING:  # the same wait clears what the job would meet later
-            others = [
-                (label, _as_summary(each) if each.status is Effect.WOULD_BLOCK else each)
-                for label, each in others
-            ]
+        others = [(label, _shorten_if_passing(answer, each)) for label, each in others if each.level == 1]
         left = page.scale_line_count(min(room.causes, _LINES_WITH_NOTES)) - len(page.lines)
         causes, is_cut = _fit_causes_to_lines(page, clauses, others, left)
         if is_cut:  # notes go before a cause is cut
@@ -104,8 +101,12 @@ def add_causes(
         above = label
 
 
-def _as_summary(finding: ShownFinding) -> ShownFinding:
-    return replace(finding, text=finding.summary, clauses=())
+def _shorten_if_passing(answer: Explanation, finding: ShownFinding) -> ShownFinding:
+    """Return only the summary of a later obstacle that a wait clears."""
+    is_shortage_of_today = finding.shortage and finding.shortage.horizon is Horizon.NOW
+    if finding.status is Effect.WOULD_BLOCK and (answer.outlook is Outlook.WAITING or is_shortage_of_today):
+        return replace(finding, text=finding.summary, clauses=())
+    return finding
 
 
 def _fit_causes_to_lines(

@@ -441,9 +441,11 @@ def _overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
 def _add_submitted_job(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str, Cell]]) -> None:
     """Add a section on one submitted job: whether it would start, why not, and what would help."""
     page.add_line(_job_verdict_text(job), hang=4)
-    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
-    rows: list[tuple[str, Cell]] = [("Because", clause) for each in causes[:1] for clause in each.clauses]
-    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
+    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN and each.level == 1]
+    rows: list[tuple[str, Cell]] = [
+        ("Because", clause) for each in causes[:1] for clause in each.further_clauses
+    ]
+    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.further_clauses)]
     rows += facts
     rows += [("Warning", sentence) for sentence in job.warnings]
     rows += [("Assumed", sentence) for sentence in job.assumed]

@@ -106,7 +106,8 @@ def _add_causes_and_remedies(
         counts = _member_counts_label_and_text(answer.quorum)
     has_tree = in_doubt and not is_whole and answer.tree is not None and not answer.placed
     add_causes(page, answer, ("", "") if has_tree and answer.job is None else counts, budget)
-    if has_tree:
+    is_counted = any(each.shortage for each in answer.findings[:1])  # then the cause names the groups
+    if has_tree and not is_counted:
         add_short_group_tree(page, answer)
     if in_doubt:
         add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)

@@ -14,8 +14,9 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.answer.conclusions import Conclusions, VerdictComparison
-from ganger.why.answer.outlook import wait_history_of_case
+from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
+from ganger.why.answer.turn import wait_history_of_case
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.group_names import group_display_names
 from ganger.why.case.kueue.lookup import queued_workload
@@ -46,10 +47,11 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
             else case.cached(wait_history_of_case)
         )
     with_reported = with_reported_cause(case, findings)
+    prospect = None if started or not findings else prospect_of(case, findings)
     return Conclusions(
         analysis=analysis,
         status=status,
-        findings=with_reported,
+        findings=with_reported if prospect is None else lasting_cause_first(case, with_reported, prospect),
         warnings=() if started or not case.level else case.cached(current_warnings),
         remedies=remedied.remedies
         or (with_reported[0].remedies if with_reported[:1] != list(findings[:1]) else ()),
@@ -58,7 +60,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         failures=remedied.failures,
         job=None if case.ref.kind in SCHEDULED_KINDS else job_pod_counts(case),
         started=started,
-        outlook=UNSET if started or not findings else prospect_of(case, findings).outlook,
+        outlook=UNSET if prospect is None else prospect.outlook,
         comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
@@ -108,6 +110,6 @@ def _compare_with_cluster_verdict(
     needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
     finds = (
         _PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "",
-        *join_phrases(main.clauses, "; "),
+        *join_phrases(main.facts, "; "),
     )
     return VerdictComparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

@@ -57,6 +57,8 @@ def headline_of(answer: Brief) -> Headline:
         summary = "" if main.summary == f"it {state}" else main.summary
         if answer.outlook is Outlook.STUCK and main.is_blocking and answer.verdict is not VerdictKind.DELETED:
             state = "cannot start" if job else state if answer.placed else f"{state}, and cannot start"
+        elif main.standing and answer.verdict is not VerdictKind.DELETED:
+            state = main.standing if job else f"{state}, and {main.standing}"
         return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
     if waits_or_may_not_run(answer):  # as from an older server
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS)
@@ -68,9 +70,11 @@ def headline_of(answer: Brief) -> Headline:
 def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
     """Return the main finding's clauses; in a group tree, one is prefixed with the group that failed."""
     if not (isinstance(answer, Explanation) and main.clauses):
-        return main.clauses
+        return main.further_clauses
     if answer.waits_for_victims and answer.note not in main.clauses:  # it says until when they may stay
         return (*main.clauses, answer.note)
+    if main.shortage:
+        return main.further_clauses
     is_placement = main.stage is Stage.SCHEDULING and main.status is not Effect.UNKNOWN
     if is_placement and answer.cause is not None and answer.cause.path:
         group = Ref.parse(answer.cause.path[-1])

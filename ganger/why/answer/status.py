@@ -50,8 +50,18 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
             status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
         if over := first_finding_with_code(findings, *GANG_QUEUE_CODES):
             path = (unit.record.subject,)
-            status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.clauses))
+            status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.facts))
+    status = _with_shortage_as_cause(status, findings)
     return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption_note(unit, status)
+
+
+def _with_shortage_as_cause(status: SchedulingStatus, findings: Sequence[Finding]) -> SchedulingStatus:
+    """Let the field `cause` use the words of the finding that counts the room on the nodes."""
+    refusals = (each for each in findings if each.stage is Stage.SCHEDULING and each.is_blocking)
+    counted = next((each for each in refusals if each.shortage is not None), None)
+    if counted is None or status.cause is None or status.cause.kind is CauseKind.QUOTA:
+        return status
+    return replace(status, cause=structs.replace(status.cause, clauses=counted.facts))
 
 
 def first_finding_with_code(findings: Sequence[Finding], *codes: str) -> Finding | None:
@@ -147,11 +157,11 @@ def _not_admitted_cause(unit: SchedulingUnit, findings: Sequence[Finding]) -> Ro
         first_finding_with_code(findings, Code.SCHEDULING_ROOM),
     )
     if quota is not None and (lacking := parse_missing_quota(unit.reported.message)):
-        return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.clauses, resource=lacking[0].resource)
+        return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.facts, resource=lacking[0].resource)
     if room is None or room.status is not Effect.BLOCKS:
         return unit.analysis.cause
     if unit.dry_run.opinion is None:
-        return RootCause(kind=CauseKind.RESOURCES, path=path, clauses=room.clauses)
+        return RootCause(kind=CauseKind.RESOURCES, path=path, clauses=room.facts)
     return unit.dry_run.refusal_analysis.cause
 
 

@@ -180,4 +180,5 @@ class DryRunCycle:
         )
         if not opinion.rule or (cause := analysis.cause) is None:
             return analysis
-        return replace(analysis, cause=replace(cause, clauses=((opinion.rule,), *cause.clauses)))
+        clauses = ((opinion.rule,), *cause.clauses)
+        return replace(analysis, cause=replace(cause, clauses=clauses, has_other_rules=True))

@@ -237,7 +237,7 @@ def _is_shareable_with_equal_jobs(case: Case, finding: Finding) -> bool:
     if unit is None or finding.said not in (None, unit.reported.refusal_quote):
         return False
     pods = {pod.name for pod in job.pods}
-    clauses = (tuple(part for part in each if part not in pods) for each in finding.clauses)
+    clauses = (tuple(part for part in each if part not in pods) for each in finding.facts)
     phrases = (finding.summary, *clauses, join_phrases((each,) for each in finding.objects))
     words = set(re.findall(r"[\w-]+(?:\.[\w-]+)*", " ".join(map(Audience().render, phrases))))
     return words.isdisjoint((case.ref.name, *pods, *(each.name for each in job.groups)))

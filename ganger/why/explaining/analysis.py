@@ -46,6 +46,8 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     domain: str | None = None
     topology_key: str | None = None
     absent: tuple[str, ...] = ()
+    has_other_rules: bool = False
+    """Whether a rule other than requests, selectors, taints and cordons has refused a node."""
 
     @property
     def phrase(self) -> Phrase:

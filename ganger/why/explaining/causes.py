@@ -9,27 +9,23 @@ from ganger.domain.describing.next_try import describe_min_count_shortfall, desc
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.messages import NEEDED_MEMBER
-from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.resources import insufficient_text
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
+from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
+from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group, describe_closed_nodes
 from ganger.why.explaining.misfits.nearly_suitable import (
-    describe_nearly_suitable,
     first_waiting_pod,
     suitability_for_pod,
-    suitability_for_shape,
 )
 from ganger.why.explaining.misfits.why_none_fits import (
     WhyNoneFits,
     explain_why_none_fits,
-    lacking_resource_of,
-    near_node_and_pod_subjects,
 )
 from ganger.why.explaining.question import Question
 from ganger.why.explaining.recorded_attempt import (
@@ -169,25 +165,24 @@ def _build_root_cause(
     best = None if pinned is None else domain_closest_to_fitting(pinned)
     late = last.untried if extra_members_do_not_fit(last) else ()
     pods = late if not shapes else shapes[0].pods
-    domain, misfit = (
-        None if pinned is None else pinned.domain,
-        _explain_unfit_group(state, last, shapes, now, alone=pinned is None, is_after_own=is_after_own),
-    )
-    if last.placements and best is not None:
-        domain = best.domain
-        lacking = next((each.resource for each in last.placements if each.resource), None)
-        text = summarize_domains(last, where=_last_tried_domain_clause(path[:-1]))
+    domain = None if pinned is None else pinned.domain
+    misfit = _explain_unfit_group(state, last, shapes, now, is_after_own=is_after_own)
+    enclosing = path
+    # The Pods' findings are about the first domain by name, which says nothing of the best domain.
+    if pinned is not None and best is not None and (pinned is last or best.domain != domain):
+        enclosing = []
+        lacking = next((each.resource for each in pinned.placements if each.resource), None)
+        has_details = misfit.kind in _CLAIM_CAUSES or (not lacking and best.domain == domain)
         said = (
-            text,
-            *_pinned_domain_clauses(state, last),
-            *(misfit.reasons if misfit.kind in _CLAIM_CAUSES or not lacking else ()),
+            summarize_domains(pinned, where=_last_tried_domain_clause(path[: path.index(pinned)])),
+            *_pinned_domain_clauses(state, pinned),
+            *(misfit.reasons if has_details else ()),
         )
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource or lacking)
+        domain = best.domain
     first, *more = misfit.clauses
     more += _affinity_clauses(state, pinned)
-    if pinned is not None and pinned.placements and not misfit.on_nodes:
-        more += _tainted_or_cordoned_clauses(state, pinned, shapes, now)
-    if not last.placements and (where := _last_tried_domain_clause(path)):
+    if where := _last_tried_domain_clause(enclosing):
         first = (*first, f",{where}")
     return RootCause(
         kind=misfit.kind,
@@ -199,7 +194,16 @@ def _build_root_cause(
         resource=misfit.resource,
         domain=domain,
         topology_key=None if pinned is None else pinned.topology_key,
+        has_other_rules=_has_other_rules(shapes, () if pinned is None else pinned.placements),
     )
+
+
+def _has_other_rules(shapes: Sequence[ShapeFinding], domains: Sequence[PlacementFinding] = ()) -> bool:
+    filters = {reason.filter for shape in shapes for reason in shape.nodes}
+    reasons = {domain.reason for domain in domains if not domain.resource}
+    filters -= {NodeResourcesFit.name, *(plugin.name for plugin in NODE_FILTERS)}
+    reasons -= {plugin.reason for plugin in NODE_FILTERS}
+    return bool(filters or reasons)
 
 
 def with_gpus_as_shortage(
@@ -238,18 +242,6 @@ def _affinity_clauses(state: State, pinned: GroupFinding | None) -> list[Phrase]
     return [(f"the required Pod affinity among its members keeps them in one {domain_noun(key)}",)]
 
 
-def _tainted_or_cordoned_clauses(
-    state: State, pinned: GroupFinding, shapes: Sequence[ShapeFinding], now: int
-) -> list[Phrase]:
-    """Describe the tainted or cordoned nodes that exclude the group from a domain that was tried."""
-    group, pod = state.group_of(pinned.group), first_waiting_pod(state, shapes[0]) if shapes else None
-    if group is None or pod is None:
-        return []
-    tried = {each.domain for each in pinned.placements}
-    found = [each for each in closed_domains_for_group(state, group, pod, now) if each.name in tried]
-    return describe_closed_nodes(found[0], pinned.topology_key, pod.spec.shape.tolerations) if found else []
-
-
 def _last_tried_domain_clause(path: Sequence[GroupFinding]) -> str:
     """The domain in which the groups of `path` were last tried, as ` in rack r1`; empty if there is none."""
     pinned = next((each for each in reversed(path) if each.topology_key is not None), None)
@@ -278,10 +270,9 @@ def _explain_unfit_group(
     shapes: Sequence[ShapeFinding],
     now: int,
     *,
-    alone: bool,
     is_after_own: bool,
 ) -> WhyNoneFits:
-    """Explain why the members of a PodGroup do not fit. `alone`: no topology constraint applies to it."""
+    """Explain why the members of a PodGroup do not fit."""
     if not shapes:
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
         return WhyNoneFits(
@@ -292,49 +283,12 @@ def _explain_unfit_group(
     misfit = explain_why_none_fits(
         state, shape, now, max(last.minimum - last.scheduled, 1), is_after_own=is_after_own
     )
-    is_about_room = alone and misfit.kind in (CauseKind.RESOURCES, *_CLAIM_CAUSES)
-    if is_about_room and (needed := _explain_room_shortage(state, last, shape, now)) is not None:
-        return needed
     if last.created == 1:
         return misfit
     first, *more = misfit.clauses
     return misfit._replace(
         reasons=((*_describe_fit_count(last, names_without_namespace(shape.pods)[0]), ": ", *first), *more),
         on_nodes=(),
-    )
-
-
-def _explain_room_shortage(
-    state: State, last: GroupFinding, shape: ShapeFinding, now: int
-) -> WhyNoneFits | None:
-    """Explain a refused gang as `it needs 4 nodes with 8 GPUs free, 3 have that`, or in similar words.
-
-    None unless its members are equal, none is bound, and no node has room for more than one.
-    """
-    members = state.members_of(last.group.partition("/")[2])
-    nodes = suitability_for_shape(state, shape, now)
-    shapes = {state.pods[key].spec.shape for key in members.pending}
-    if nodes is None or nodes.scarcest_resource is None or len(shapes) > 1 or members.bound:
-        return None
-    if nodes.scarcest_resource not in {lacking_resource_of(shape, reason) for reason in shape.nodes}:
-        return None
-    places = nodes.fitting_pods_per_node[nodes.allowed].tolist()
-    if max(places, default=0) != 1 or sum(places) != last.scheduled or last.scheduled >= last.minimum:
-        return None
-    amount = int(dict(shape.requests)[nodes.scarcest_resource])
-    request = format_amount(nodes.scarcest_resource, amount)
-    if nodes.largest_allocatable(nodes.scarcest_resource) >= 2 * amount:
-        needed = f"it needs room for {last.minimum} Pods with {request} {nodes.scarcest_resource} each"
-        text = f"{needed}, there is room for {last.scheduled}"
-    else:
-        have = f"{last.scheduled} {by_count(last.scheduled, 'has', 'have')} that"
-        text = f"it needs {last.minimum} nodes with {request} {nodes.scarcest_resource} free, {have}"
-    return WhyNoneFits(
-        CauseKind.RESOURCES,
-        (text,),
-        on_nodes=tuple(describe_nearly_suitable(nodes.nearly_suitable_nodes)),
-        resource=nodes.scarcest_resource,
-        objects=near_node_and_pod_subjects(nodes.nearly_suitable_nodes),
     )
 
 
@@ -350,6 +304,7 @@ def cause_of_unfit_pod(state: State, shape: ShapeFinding, now: int) -> RootCause
         objects=misfit.objects,
         absent=misfit.absent,
         pods=names_without_namespace(shape.pods),
+        has_other_rules=_has_other_rules([shape]),
         resource=misfit.resource,
     )
 

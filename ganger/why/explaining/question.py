@@ -32,6 +32,7 @@ from ganger.why.explaining.recorded_attempt import (
     summarize_attempt,
     summarize_preemption,
 )
+from ganger.why.explaining.topology_domains import count_pods_in_best_domain
 
 _VERDICT_BY_OUTCOME = {
     LastOutcome.UNTRIED: VerdictKind.PENDING,
@@ -92,7 +93,7 @@ def build_quorum(question: Question, group: Group) -> Quorum:
         lacking = describe_what_gate_awaits(state, entity, group)
         found = group_finding_of(question.attempt, group.subject)
         if found is not None and found.status == "Unschedulable":
-            placeable = found.placed
+            placeable = count_pods_in_best_domain(found)
     elif not created and not _has_ended_pods(state, group):
         lacking = describe_min_count_shortfall(state, group)
     return Quorum(

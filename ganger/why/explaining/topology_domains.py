@@ -8,6 +8,7 @@ from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import insufficient_text, to_quantity
 from ganger.domain.kube.wording import plural
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
+from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 
@@ -87,5 +88,15 @@ def _best_domain_clause(alike: Sequence[PlacementFinding]) -> str:
     return f" (best: {best.domain}, {free} free, {asked} needed)"
 
 
-def _nearness_sort_key(each: PlacementFinding) -> tuple[int, int, str]:
-    return (-each.scheduled, -int(each.free), each.domain)
+def _nearness_sort_key(each: PlacementFinding) -> tuple[int, bool, int, str]:
+    has_no_usable_nodes = any(each.reason == plugin.reason for plugin in NODE_FILTERS)
+    return (-each.scheduled, has_no_usable_nodes, -int(each.free), each.domain)
+
+
+def count_pods_in_best_domain(found: GroupFinding) -> int:
+    """Count the waiting Pods of a refused group that fit. The finding itself counts in the first domain."""
+    best = domain_closest_to_fitting(found)
+    if best is None or not found.group.startswith(f"{POD_GROUP}/"):
+        return found.placed
+    running = found.scheduled - found.placed
+    return best.scheduled - running

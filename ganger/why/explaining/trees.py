@@ -22,7 +22,12 @@ from ganger.why.explaining.members_that_differ import cause_of_broken_tree_rule
 from ganger.why.explaining.misfits.why_none_fits import describe_main_reason
 from ganger.why.explaining.question import Question, build_quorum, count_ended_pods_by_group, group_verdict
 from ganger.why.explaining.recorded_attempt import REFUSED_STATUSES, FindingsByGroup, findings_by_group
-from ganger.why.explaining.topology_domains import results_per_tried_domain, summarize_domains
+from ganger.why.explaining.topology_domains import (
+    count_pods_in_best_domain,
+    domain_closest_to_fitting,
+    results_per_tried_domain,
+    summarize_domains,
+)
 
 _HAS_MINIMUM_TEXT = "has its minimum, further members do not fit"
 
@@ -109,7 +114,7 @@ def _build_tree_node(
         created=quorum.created,
         scheduled=quorum.scheduled,
         ready=quorum.ready,
-        placeable=None if tried is None else _count_fitting_members(tried),
+        placeable=None if tried is None or findings is None else _count_fitting_members(findings, tried),
         topology_key=group.topology_key,
         domain=None if finding is None else finding.domain,
         refused_domains=0 if tried is None or tried.status not in REFUSED_STATUSES else len(tried.placements),
@@ -117,11 +122,19 @@ def _build_tree_node(
     )
 
 
-def _count_fitting_members(found: GroupFinding) -> int | None:
-    """Count the members of a refused group that fit: Pods of a PodGroup, groups of a composite."""
+def _count_fitting_members(findings: FindingsByGroup, found: GroupFinding) -> int | None:
+    """Count the members of a refused group that fit: Pods of a PodGroup, groups of a composite.
+
+    None if the attempt has the count only for another domain than the best domain of a group above.
+    """
     if found.status not in REFUSED_STATUSES:
         return None
-    return found.placed if found.group.startswith(f"{POD_GROUP}/") else found.scheduled
+    for above in findings.ancestors(found):
+        if (best := domain_closest_to_fitting(above)) and best.domain != above.domain:
+            return None
+    if found.group.startswith(f"{POD_GROUP}/"):
+        return count_pods_in_best_domain(found)
+    return (domain_closest_to_fitting(found) or found).scheduled
 
 
 def _describe_group_state(

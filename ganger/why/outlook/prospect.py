@@ -59,6 +59,17 @@ class Prospect(NamedTuple):
     is_tested: bool = False
     blocker: Ref | None = None
     doubt: Finding | None = None
+    lasting_codes: frozenset[str] = frozenset()
+    """The codes of all causes on the copy."""
+
+    def counterpart_in(self, findings: Sequence[Finding]) -> Finding | None:
+        """Return the finding of today that is about the same obstacle as `remains`, if there is one."""
+        if (lasting := self.remains) is None:
+            return None
+        causes = [each for each in findings if each.needs_change and each.stage is lasting.stage]
+        if lasting.shortage is not None:
+            return next((each for each in causes if each.shortage is not None), None)
+        return next((each for each in causes if each.code == lasting.code and each.shortage is None), None)
 
     @property
     def needs_repair(self) -> bool:
@@ -176,7 +187,8 @@ def _prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
         )
         doubt = next(doubts, None)
         return Prospect(Outlook.UNKNOWN if doubt else Outlook.WAITING, is_tested=True, doubt=doubt)
-    found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True)
+    codes = frozenset(each.code for each in left if each.needs_change)
+    found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True, lasting_codes=codes)
     needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING
     return found._replace(outlook=Outlook.UNKNOWN) if needs_proof and not _has_no_placement(later) else found
 

@@ -36,8 +36,10 @@ def with_stalled_jobs_in_the_way(case: Case, findings: Sequence[Finding]) -> lis
         stalled = _fewest_stalled_jobs(case, findings, can_wait=prospect.outlook is Outlook.WAITING)
     else:
         stalled = list(filter(None, [why_job_never_ends(case, prospect.blocker)]))
-    main = findings[0].with_clauses_after_first(each.clause for each in stalled[:_MAX_JOBS_DESCRIBED])
-    return [structs.replace(main, remedies=(*_stalled_job_remedies(stalled), *main.remedies)), *findings[1:]]
+    cause = prospect.counterpart_in(findings) or findings[0]
+    explained = cause.with_clauses_after_first(each.clause for each in stalled[:_MAX_JOBS_DESCRIBED])
+    main, *others = (explained if each is cause else each for each in findings)
+    return [structs.replace(main, remedies=(*_stalled_job_remedies(stalled), *main.remedies)), *others]
 
 
 def why_job_never_ends(case: Case, job: Ref) -> StalledJob | None:

@@ -16,6 +16,8 @@ from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.shortage.holders import Occupants
+from ganger.why.checks.shortage.record import with_holders
 from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
@@ -95,7 +97,7 @@ class PastJob:
         position = self._only_moment or position
         if position not in self._findings:
             case = self.case_at(position)
-            self._findings[position] = [] if case is None else findings_of(case)
+            self._findings[position] = [] if case is None else _findings_with_holders(case)
         return self._findings[position]
 
     def cause_at(self, position: int) -> Finding | None:
@@ -154,6 +156,10 @@ class PastJob:
         rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first_event.at, until)
         rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
         return rivals
+
+
+def _findings_with_holders(case: Case) -> list[Finding]:
+    return [with_holders(case, each, Occupants(case)) for each in findings_of(case)]
 
 
 def first_blocking_finding(findings: list[Finding]) -> Finding | None:

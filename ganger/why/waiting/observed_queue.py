@@ -186,7 +186,7 @@ def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
     first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
     why = gang.said.message
     if first is not None:
-        ours = Audience().render(join_phrases(first.clauses, "; "))
+        ours = Audience().render(join_phrases(first.facts, "; "))
         if first.code == Code.QUEUE_DEACTIVATED:
             return ours
         is_known = first.remedies or first.code == Code.QUEUE_QUOTA_EXCEEDED

@@ -24,7 +24,7 @@ from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
-from ganger.why.answer.outlook import with_outlook_in_headline
+from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.case.case import Case
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
@@ -140,7 +140,8 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
     else:
         about, uid = case.ref, case.job.parts[0].uid
     since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
-    findings = with_outlook_in_headline(case, findings)
+    prospect = prospect_of(case, findings)
+    findings = lasting_cause_first(case, with_outlook(case, findings), prospect)
     return UnstartedJob(
         gpus=ceil_to_cards(demand.gpus),
         exact_gpus=to_card_count(demand.gpus),
@@ -149,7 +150,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         job=job_pod_counts(case),
         started=has_started(case, findings),
         findings=tuple(render_finding(each, audience) for each in findings),
-        outlook=prospect_of(case, findings).outlook,
+        outlook=prospect.outlook,
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 

@@ -191,7 +191,6 @@ def _lasting_startup_fault(case: Case) -> Finding | None:
 def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
     why = Audience.for_tenant(ref.namespace).render(cause.summary)
-    why += ", even if all other jobs end" if cause.never else ""
     inquiry = Remedy(
         kind=Fix.REPAIR_OTHER_JOB,
         phrase=("find out why ", ref, " cannot start, and have it corrected"),

@@ -1,6 +1,6 @@
 """Faulty nodes block a job: they have refused Pods, or their conditions have tainted them."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,13 +21,13 @@ from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.gpu.policy_state import DeviceErrors, NodeRefusal
 from ganger.domain.state.gpu.refusals import is_refused_on_several_nodes, nodes_with_refused_binding
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import fits_without_other_jobs
 from ganger.why.checks.common.node_health import kubelet_reported_fault
-from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.common.pod_faults import needed_pod_count, untested_remedy
 from ganger.why.checks.scheduling.evictions import is_preemption_paused
 from ganger.why.checks.scheduling.reserved_for_others import (
     entity_fits_with_node_usage,
@@ -72,7 +72,7 @@ def is_blocked_by_avoided_nodes(case: Case) -> bool:
     if entity is None or not (avoided := case.cached(nodes_avoided_by_job)):
         return False
     # The job cannot do without these nodes.
-    if fits_without_other_jobs(case) and not fits_without_other_jobs(case, avoided):
+    if _fits_without_other_jobs(case) and not _fits_without_other_jobs(case, avoided):
         return True
     # The job would start or preempt if ganger forgot the refusals.
     forgetful = _state_without_node_refusals(state)
@@ -223,3 +223,17 @@ class UnhealthyNodeTaintCheck(Check):
                     ),
                 )
                 return
+
+
+def _fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:
+    """Return True if the job would fit once other jobs end. Pods stuck in Terminating still count.
+
+    `without` names nodes to leave out.
+    """
+    state, job, room = case.state, case.job, FreeRoom(case.state, is_empty=True)
+    stuck = state.gpu.setbacks.stuck
+    working = [pod for pod in job.bound if pod.key not in stuck]
+    room.subtract_pods([*working, *map(state.pods.__getitem__, stuck)])
+    room.exclude_nodes(without)
+    lacking = (needed_pod_count(job) or 0) - len(working)
+    return room.count_fitting_pods(job.pending) >= min(max(lacking, 1), len(job.pending))

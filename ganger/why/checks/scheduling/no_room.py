@@ -8,7 +8,6 @@ from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.conditions import was_binding_refused
@@ -19,18 +18,13 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import (
-    exceeds_empty_nodes,
-    with_lasting_cause_first,
-)
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import is_blocked_by_avoided_nodes
 from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
 from ganger.why.checks.scheduling.unplaced_pods import (
     blocking_group_of,
     pods_summary_phrase,
-    refusal_cause_clauses,
-    with_cause_objects_and_resource,
+    with_cause_of_refusal,
 )
 
 _GATE_CAUSES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
@@ -82,17 +76,14 @@ class PodsDoNotFitCheck(Check):
             return  # the check `fits` reports that this is not known
         code = Code.SCHEDULING_PLUGIN if analysis.cause is None else f"scheduling.{analysis.cause.kind}"
         status = Effect.BLOCKS
-        summary, clauses = (
-            pods_summary_phrase(case, number, "does not fit", "do not fit"),
-            refusal_cause_clauses(analysis),
-        )
+        summary = pods_summary_phrase(case, number, "does not fit", "do not fit")
+        clauses: tuple[Phrase, ...] = ()
         if group := blocking_group_of(case, analysis.cause):
             who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
             if group.kind == POD_GROUP and not case.state.forest.has_quorum(group):
                 summary = (who, " has too few Pods")
             elif who != "it":
                 summary = ("the Pods of ", who, " do not fit")
-            clauses = (*clauses, *_whole_tree_request_clauses(case, unit))
         victims = () if analysis.preemption is None else analysis.preemption.victims
         if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
@@ -104,8 +95,6 @@ class PodsDoNotFitCheck(Check):
             lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
-        if never := exceeds_empty_nodes(case.job, case.state, unit.pods, unit.group):
-            clauses = with_lasting_cause_first(case.state, unit.pods, unit.group, clauses, case.now)
         if (
             (system := unit.reported.gang_system) is not None
             and not system.schedules
@@ -120,24 +109,11 @@ class PodsDoNotFitCheck(Check):
             said=unit.reported.refusal_quote,
             agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
-            never=never and status is Effect.BLOCKS,
         )
+        finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
         if finding.is_contention:
-            finding = replace(finding, remedies=tuple(_fractional_gpu_remedies(unit)))
-        finding = _with_uncreated_followers_clause(unit, finding)
-        yield with_cause_objects_and_resource(
-            _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
-        )
-
-
-def _whole_tree_request_clauses(case: Case, unit: SchedulingUnit) -> Iterator[Phrase]:
-    """Yield what all waiting Pods of a tree request of the lacking resource, if the nodes have less free."""
-    resource = unit.analysis.cause and unit.analysis.cause.resource
-    pods = list(unit.state.pending_pods_of(unit.entity)) if unit.entity else []
-    has, used = case.state.nodes.allocatable_and_used_totals().get(resource or "", (0, 0))
-    if resource and has and (total := sum(pod.spec.shape.requested(resource) for pod in pods)) > has - used:
-        asked, free = format_amount_pair(resource, total, max(has - used, 0))
-        yield (f"the waiting Pods of the tree request {asked} {resource}; all nodes have {free} free",)
+            finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
+        yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding
 
 
 def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:

@@ -24,7 +24,6 @@ from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import exceeds_empty_nodes
 from ganger.why.checks.common.job_parts import unfinished_job_objects
 from ganger.why.checks.scheduling.reserved_for_others import (
     UNLOGGED_HOLDS_MESSAGE,
@@ -35,6 +34,8 @@ from ganger.why.checks.scheduling.reserved_for_others import (
     jobs_owning_pods,
     may_have_unlogged_reservations,
 )
+from ganger.why.checks.shortage.demand import demands_of_entity
+from ganger.why.checks.shortage.record import exceeds_empty_nodes
 
 _LOST_NODES_MESSAGE: Final = (
     "it has lost Pods, and other gangs hold its old nodes, or these no longer take its Pods"
@@ -221,7 +222,11 @@ def _entity_to_reserve_nodes_for(case: Case) -> Entity | None:
     needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(every))
     if FreeRoom(state, is_empty=True).count_fitting_pods(every) < needed:
         return None
-    return None if root is not None and exceeds_empty_nodes(case.job, state, pods, root) else entity
+    return (
+        None
+        if root is not None and exceeds_empty_nodes(state, demands_of_entity(case, state, entity))
+        else entity
+    )
 
 
 def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:

@@ -20,8 +20,9 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import exceeds_empty_nodes, with_lasting_cause_first
-from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses, with_cause_objects_and_resource
+from ganger.why.checks.scheduling.unplaced_pods import (
+    with_cause_of_refusal,
+)
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision
@@ -138,18 +139,16 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
             if plan.is_led
             else _describe_how_many_pods_fit(opinion)
         )
-        group, clauses = before.group_of(plan.entity.name), refusal_cause_clauses(analysis)
-        if never := exceeds_empty_nodes(case.job, before, plan.pods, group):
-            clauses = with_lasting_cause_first(before, plan.pods, group, clauses, case.now)
+        clauses: list[Phrase] = []
         if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
             summary += f" in flavor {flavors}"
-            clauses = (*clauses[:1], (f"only the nodes of its flavor count: {flavors}",), *clauses[1:])
-        yield _with_cause(replace(_build_room_finding(status, summary, *clauses), never=never), analysis)
+            clauses.append((f"only the nodes of its flavor count: {flavors}",))
+        yield _with_cause(case, _build_room_finding(status, summary, *clauses), analysis)
 
 
-def _with_cause(finding: Finding, analysis: Analysis) -> Finding:
-    """Add the cause's objects. A taint or selector that also rules out each flavor is not said twice."""
-    finding = with_cause_objects_and_resource(finding, analysis)
+def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
+    """Add the cause. A taint or selector that also rules out each flavor is not said twice."""
+    finding = with_cause_of_refusal(case, finding, analysis)
     is_of_flavor = analysis.cause and analysis.cause.kind in (CauseKind.TAINTS, CauseKind.AFFINITY)
     return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if is_of_flavor else finding
 
@@ -199,16 +198,9 @@ def _room_if_admitted_findings(
         finding = _room_by_preemption_finding(len(victims), then, status if then else Effect.CLEARED)
         yield replace(finding, agrees=unit.dry_run.agrees_with_scheduler or None)
     else:
-        finding = _build_room_finding(
-            status,
-            _describe_how_many_pods_fit(opinion),
-            *refusal_cause_clauses(unit.dry_run.refusal_analysis),
-        )
-        # The Pods that were tried include those that are not made yet.
-        tried = [opinion.before.pods[key] for key in opinion.decision.pods]
-        finding = replace(finding, never=exceeds_empty_nodes(case.job, opinion.before, tried, group))
+        finding = _build_room_finding(status, _describe_how_many_pods_fit(opinion))
         yield replace(
-            _with_cause(finding, unit.dry_run.refusal_analysis),
+            _with_cause(case, finding, unit.dry_run.refusal_analysis),
             agrees=unit.dry_run.agrees_with_scheduler or None,
         )
 

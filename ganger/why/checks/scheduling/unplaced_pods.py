@@ -5,12 +5,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -18,6 +19,7 @@ from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
+from ganger.why.checks.shortage.record import find_shortage
 from ganger.why.explaining.analysis import Analysis, RootCause
 
 _WHY_NONE_IS_FREE: Final = (
@@ -26,6 +28,9 @@ _WHY_NONE_IS_FREE: Final = (
     "scheduling.devicePluginGone",
     Code.SCHEDULING_RESOURCE_MISSPELT,
     Code.SCHEDULING_RESOURCE_ABSENT,
+)
+_COUNTED_CAUSES: Final = frozenset(
+    (CauseKind.RESOURCES, CauseKind.CORDONS, CauseKind.TAINTS, CauseKind.AFFINITY, CauseKind.TOPOLOGY)
 )
 
 
@@ -118,18 +123,31 @@ def refusal_cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
     return analysis.cause.clauses
 
 
-def with_cause_objects_and_resource(finding: Finding, analysis: Analysis) -> Finding:
-    """Copy the root cause's objects and resource into `finding`, with a remedy to create missing objects."""
-    if (cause := analysis.cause) is None:
+def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> Finding:
+    """Give `finding` the cause of a refused attempt: the shortage, or else the filter that has refused it.
+
+    A count misleads beside a filter such as anti-affinity, unless even empty nodes are too few.
+    """
+    cause = analysis.cause
+    is_countable = cause is not None and cause.kind in _COUNTED_CAUSES and not cause.has_other_rules
+    shortage = None
+    if analysis.verdict is not VerdictKind.SCHEDULER_ERROR:
+        shortage = find_shortage(
+            case, (Horizon.IF_EMPTY, Horizon.NOW) if is_countable else (Horizon.IF_EMPTY,)
+        )
+    if shortage is None or not is_countable:
+        finding = replace(finding, clauses=(*refusal_cause_clauses(analysis), *finding.clauses))
+    if cause is not None:
+        finding = replace(
+            finding,
+            objects=tuple(map(Ref.parse, cause.objects)),
+            resource=cause.resource,
+            remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
+            repeats=_WHY_NONE_IS_FREE if cause.kind is CauseKind.RESOURCES else (),
+        )
+    if shortage is None:
         return finding
-    is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
-    return replace(
-        finding,
-        objects=tuple(map(Ref.parse, cause.objects)),
-        resource=cause.resource,
-        remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
-        repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
-    )
+    return replace(finding.with_shortage(shortage), never=shortage.never and finding.needs_change)
 
 
 def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:

@@ -5,7 +5,7 @@ are really free. Room that is held for another gang is not, and the Pod may not 
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import NamedTuple
 
@@ -15,11 +15,13 @@ from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoide
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.phrase import Phrase, RefList
+from ganger.domain.findings.shortage import NodesWithTrait
+from ganger.domain.findings.shortage_words import describe_nodes
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import by_count, compress_names, first_few
+from ganger.domain.kube.wording import by_count
 from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import all_filter_verdicts
@@ -44,8 +46,6 @@ _UNLIMITED = 1_000_000
 
 _MAX_NODES = 512
 """No more nodes are looked at one by one."""
-
-_PLURALS = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
 
 class NearNode(NamedTuple):
@@ -358,14 +358,9 @@ def describe_nearly_suitable(near: Iterable[NearNode], *, most: int = 4) -> list
     for each in near:
         alike.setdefault((each.trait, each.use), []).append(each.node)
     said = [
-        (_describe_nodes_with_trait(sorted(nodes), trait), *use)
+        (describe_nodes(NodesWithTrait(tuple(sorted(nodes)), *trait)), *use)
         for (trait, use), nodes in list(alike.items())[:most]
     ]
     if left := sum(map(len, list(alike.values())[most:])):
         said.append((f"{left} more {by_count(left, 'node is', 'nodes are')} nearly suitable",))
     return said
-
-
-def _describe_nodes_with_trait(nodes: Sequence[str], trait: NodeTrait) -> str:
-    verb, rest = trait
-    return f"{first_few(compress_names(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"

@@ -97,9 +97,7 @@ def _explain_by_filters(
     )
     kind, resource = _cause_kind(first), lacking_resource_of(shape, first)
     near = [
-        each
-        for each in (nodes.nearly_suitable_nodes if nodes else ())
-        if _should_mention_near_node(each, kind)
+        each for each in (nodes.nearly_suitable_nodes if nodes else ()) if _should_mention_near_node(each)
     ]
     near.sort(key=lambda each: _is_node_filter_reason(first) and each.kind is not kind)
     if near:
@@ -175,11 +173,9 @@ def _with_nomination_reason(misfit: WhyNoneFits, pods: Sequence[Pod]) -> WhyNone
     )
 
 
-def _should_mention_near_node(near: NearNode, leading: CauseKind) -> bool:
-    """Return True unless the node is too small, or has wrong labels while resources are not the cause."""
-    if near.kind is CauseKind.AFFINITY:
-        return leading is CauseKind.RESOURCES
-    return bool(near.pods) or near.kind is not CauseKind.RESOURCES
+def _should_mention_near_node(near: NearNode) -> bool:
+    """Return True unless the node is too small, or the Pod does not select it."""
+    return bool(near.pods) or near.kind not in (CauseKind.RESOURCES, CauseKind.AFFINITY)
 
 
 def near_node_and_pod_subjects(near: Sequence[NearNode]) -> tuple[str, ...]:

@@ -1,0 +1,164 @@
+"""A shortage: the figures of a job that lacks room. `shortage_words.py` puts them into words."""
+
+import enum
+from typing import NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.phrase import Ref
+
+
+class Horizon(enum.StrEnum):
+    """When room is counted. A job's own running Pods always use their nodes."""
+
+    NOW = "now"
+    AT_BEST = "atBest"
+    """After all jobs have ended that are known to end. Services and stalled jobs stay."""
+    IF_EMPTY = "ifEmpty"
+    """Without any other job or service."""
+
+
+class Unit(enum.StrEnum):
+    """What the figures of a shortage count."""
+
+    NODES = "nodes"
+    """Pods, of which no node has room for more than one."""
+    PODS = "pods"
+    AMOUNT = "amount"
+    """The base units of a resource: millicores, bytes or devices."""
+
+
+class GangPart(NamedTuple):
+    """A group of a tree, or a role of a job. A job without such parts has one part with an empty name."""
+
+    name: str = ""
+    group: Ref | None = None
+    is_role: bool = False
+
+
+class NodesWithTrait(NamedTuple):
+    """Nodes of which the same is true, such as `is` and `cordoned`."""
+
+    names: tuple[str, ...]
+    verb: str
+    trait: str
+
+
+class Holder(NamedTuple):
+    """A job whose end, alone or with others, gives room. It uses `amount` of `resource` on the row's nodes.
+
+    `job` is None for other Pods of the waiting job. A holder that `stays` is still there at best, and a
+    service does not end by itself. `age` is a text such as `, for 3h`, or is empty.
+    """
+
+    job: Ref | None
+    resource: str
+    amount: int
+    age: str
+    stays: bool
+    is_service: bool
+
+
+class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
+    """Pods that compete for the same nodes, and their room there. Amounts are in base units."""
+
+    parts: dict[GangPart, int]
+    """How many of the Pods belong to each part of the job."""
+    is_whole_job: bool
+    requests: dict[str, int]
+    """What one Pod requests of the resources that limit the room, the scarcest first."""
+    unit: Unit
+    needed: int
+    placed: int
+    """How many such Pods of the same groups are on these nodes already. No other figure includes them."""
+    room: dict[Horizon, int]
+    beside: tuple[GangPart, ...]
+    """The parts of the job whose Pods need the same nodes. `room` is what these Pods leave."""
+
+    selector: str
+    """The labels that the Pods select; empty if they select none."""
+    gpus: tuple[str, ...]
+    """The accelerators that the Pods request. Without a selector, the nodes that list these are selected."""
+    usable: tuple[str, ...]
+    """The selected nodes on which a Pod could run if they were empty."""
+    closed: tuple[NodesWithTrait, ...]
+    """The selected nodes that are large enough, but have a taint or a cordon."""
+    too_small: tuple[NodesWithTrait, ...]
+    in_use: int
+    """On how many usable nodes other Pods reduce the room."""
+    reserved: tuple[str, ...]
+    """The usable nodes with free capacity that is reserved for other waiting jobs."""
+    nearest: tuple[str, ...]
+    """The nodes that come nearest to having room for one more Pod, and lack only the scarcest resource."""
+    nearest_free: int
+    largest: int
+    """The most that any selected node has of the scarcest resource."""
+    largest_after_daemons: int
+    unmet_labels: str = ""
+    """If no node is selected, a sentence with the values that the labels have instead."""
+    domains: tuple[str, ...] = ()
+    """If no topology domain suits all rows, the domains that have a usable node for this row."""
+    holders: tuple[Holder, ...] = ()
+
+    @property
+    def resource(self) -> str:
+        return next(iter(self.requests))
+
+    @property
+    def unusable_count(self) -> int:
+        return sum(len(nodes.names) for nodes in (*self.closed, *self.too_small))
+
+
+class Replicas(NamedTuple):
+    """Groups that each need one topology domain. `fitting` names a domain for each group that has room.
+
+    With `need_own_domains`, the groups have one kind of Pod, and no domain can hold two groups.
+    """
+
+    groups: tuple[GangPart, ...]
+    fitting: tuple[str, ...]
+    need_own_domains: bool
+
+
+class Topology(NamedTuple):
+    """The constraint that keeps a group in one domain, such as a rack, and the best domain for it.
+
+    `domain` is None if no domain has a usable node for each row. `passed_over` are domains that have more
+    room now, but can never have enough.
+    """
+
+    key: str
+    noun: str
+    group: GangPart
+    domain: str | None
+    is_pinned: bool = False
+    passed_over: tuple[str, ...] = ()
+    replicas: Replicas | None = None
+
+
+class Choice(NamedTuple):
+    """A composite needs only `needed` more of `groups`. The rows are about those nearest to a start."""
+
+    needed: int
+    groups: tuple[GangPart, ...]
+
+
+class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
+    """The arithmetic by which the groups that must start together lack room at `horizon`.
+
+    `topology` has the constraints around the rows, the outermost first. The rows count only the nodes of the
+    innermost domain. With `runs_in_turn`, the job has several Pods, which need not run at once.
+    `nominated` are the waiting Pods for which a preemption has reserved the nodes of a row.
+    """
+
+    horizon: Horizon
+    rows: tuple[ShortageRow, ...]
+    topology: tuple[Topology, ...] = ()
+    choice: Choice | None = None
+    runs_in_turn: bool = False
+    nominated: tuple[Ref, ...] = ()
+
+    @property
+    def never(self) -> bool:
+        """Whether no end of other jobs can help. Running members pin a group only until they end."""
+        return self.horizon is Horizon.IF_EMPTY and not any(each.is_pinned for each in self.topology)

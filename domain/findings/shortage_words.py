@@ -1,0 +1,336 @@
+"""Puts a shortage into words. The terminal, the page, stories and `whatif` all show these sentences."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, RefList, join_first_few
+from ganger.domain.findings.shortage import (
+    GangPart,
+    Holder,
+    Horizon,
+    NodeShortage,
+    NodesWithTrait,
+    Replicas,
+    ShortageRow,
+    Topology,
+    Unit,
+)
+from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
+from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
+
+_MAX_TRAITS: Final = 4
+_AT_BEST: Final = ", even after running jobs end"
+_PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
+
+
+def describe_shortage(shortage: NodeShortage) -> Phrase:
+    """Return the cause in one sentence, such as `it needs 14 nodes with pool=h100, and there are 12`."""
+    row = shortage.rows[0]
+    if not shortage.topology:
+        return _describe_row(shortage, row)
+    topology = shortage.topology[-1]
+    if topology.domain is None:
+        return _describe_missing_domain(shortage, topology)
+    if topology.replicas is not None:
+        return (_describe_replicas(shortage, topology, topology.replicas),)
+    if topology.is_pinned:
+        return _describe_row(shortage, row)
+    need = f"{_need_text(row, shortage.horizon)} in one {topology.noun}"
+    best = f"the best {topology.noun}, {topology.domain}, has {_domain_room_text(row, shortage.horizon)}"
+    return (*_subject(shortage, row, "needs"), f" {need}; {best}")
+
+
+def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
+    """Yield the facts behind `describe_shortage`: the groups, their nodes, and the jobs that use these."""
+    if shortage.choice is not None:
+        yield (f"it needs any {shortage.choice.needed} of the groups {_part_names(shortage.choice.groups)}",)
+    for topology in shortage.topology:
+        yield from _topology_details(shortage, topology)
+    for row in shortage.rows:
+        if shortage.topology and shortage.topology[-1].domain is None:
+            yield from _domains_of_row(shortage, row)
+            continue
+        if row is not shortage.rows[0]:
+            yield _describe_row(shortage, row)
+        yield from _pod_details(row, shortage.horizon)
+        if row is shortage.rows[0] or row.usable != shortage.rows[0].usable:
+            yield from _node_details(shortage, row)
+            yield from _holder_details(row.holders)
+    if shortage.nominated:
+        yield ("that capacity is reserved for ", RefList(shortage.nominated), ", by nomination")
+
+
+def describe_nodes(nodes: NodesWithTrait) -> str:
+    """Return a text such as `n[1-3] are cordoned`."""
+    verb = by_count(len(nodes.names), nodes.verb, _PLURAL_VERBS[nodes.verb])
+    return f"{first_few(compress_names(nodes.names))} {verb} {nodes.trait}"
+
+
+# The need and the room
+
+
+def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
+    if row.unmet_labels:
+        return (*_subject(shortage, row, "selects"), " no existing node")
+    where = _domain_text(shortage)
+    if row.requests[row.resource] > row.largest_after_daemons and row.unit is not Unit.AMOUNT:
+        return (*_subject(shortage, row, "requests"), f" {_oversized_text(row, where)}")
+    need = _need_text(row, shortage.horizon)
+    return (*_subject(shortage, row, "needs"), f" {need}{where}, {_room_text(row, shortage.horizon)}")
+
+
+def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
+    """Return who the row is about, followed by `verb` in the right number."""
+    plural_verb = verb.removesuffix("s")
+    if shortage.runs_in_turn:
+        return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
+    part, *others = row.parts
+    if not part.name or (others and (row.is_whole_job or part.is_role)):
+        return (f"it {verb}",)
+    if others:
+        return (f"{_part_names(row.parts)} {plural_verb}",)
+    if part.is_role:
+        return (f"its {part.name} {by_count(row.parts[part], f'Pod {verb}', f'Pods {plural_verb}')}",)
+    return (part.group or part.name, f" {verb}")
+
+
+def _oversized_text(row: ShortageRow, where: str) -> str:
+    request = row.requests[row.resource]
+    kind = _with_selector(row) or ("" if row.resource in row.gpus else _with_gpus(row))
+    node = f"node{kind}{where}"
+    if not row.largest:
+        return f"{_amount_text(row.resource, request)} per Pod, and no {node} has any"
+    if request > row.largest:
+        asked, largest = format_amount_pair(row.resource, request, row.largest)
+        return f"{asked} {row.resource} per Pod, and the largest {node} has only {largest}"
+    asked, left = format_amount_pair(row.resource, request, row.largest_after_daemons)
+    return f"{asked} {row.resource} per Pod, and the largest {node} has only {left} beside its DaemonSets"
+
+
+def _need_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return what the Pods need. The size of a cluster is compared with all Pods, also those that run."""
+    selector = f" ({row.selector})" if row.selector else ""
+    if row.unit is Unit.AMOUNT:
+        needed, _ = format_amount_pair(row.resource, row.needed, row.room[horizon])
+        return f"{needed} {row.resource} in all{selector}"
+    requests = _requests_text(row)
+    if horizon is Horizon.IF_EMPTY:
+        total = row.needed + row.placed
+        if row.unit is Unit.NODES:
+            return f"{by_count(total, 'a node', f'{total} nodes')} with {row.selector or requests}"
+        return f"room for {count_noun(total, 'Pod')} of {requests}{selector}"
+    more = "more " if row.placed else ""
+    if row.needed == 1 and not row.beside:
+        return f"{'1 more node' if row.placed else 'a node'} with {requests} free{selector}"
+    if row.unit is Unit.NODES:
+        return f"{count_noun(row.needed, f'{more}node')} with {requests} free{selector}"
+    return f"room for {count_noun(row.needed, f'{more}Pod')} of {requests}{selector}"
+
+
+def _room_text(row: ShortageRow, horizon: Horizon) -> str:
+    room = row.room[horizon]
+    counts_nodes = row.unit is Unit.NODES or (row.unit is Unit.PODS and row.needed == 1)
+    if horizon is Horizon.IF_EMPTY:
+        room += row.placed
+        if not row.usable:
+            return f"and {_none_usable_text(row)}"
+        if row.unit is Unit.NODES and not row.beside:
+            if row.unusable_count:
+                return f"and can use only {room} of the {len(row.usable) + row.unusable_count}"
+            return f"and there {by_count(room, 'is', 'are')} only {room}"
+    elif counts_nodes and not row.beside:
+        if horizon is Horizon.AT_BEST:
+            return f"and {f'only {room}' if room else 'none'} will have that{_AT_BEST}"
+        return f"{room or 'none'} {by_count(room or 1, 'has', 'have')} that"
+    return f"and its nodes have {_domain_room_text(row, horizon)}"
+
+
+def _none_usable_text(row: ShortageRow) -> str:
+    count = row.unusable_count
+    if not count:
+        return "there is none"
+    return by_count(count, "cannot use the only one", f"can use none of the {count}")
+
+
+def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return the room as the object of `has`: `2`, `room for 5` or `16 free`."""
+    room = row.room[horizon]
+    if horizon is Horizon.IF_EMPTY:
+        room += row.placed
+    if row.unit is Unit.AMOUNT:
+        _, amount = format_amount_pair(row.resource, row.needed, room)
+        text = f"only {amount}" if horizon is Horizon.IF_EMPTY else f"{amount} free"
+    elif row.unit is Unit.PODS or row.beside:
+        text = f"room for {room or 'none'}"
+    elif horizon is Horizon.IF_EMPTY and row.unusable_count:
+        text = f"{room or 'none'} that it can use"
+    else:
+        text = str(room or "none")
+    if row.beside:
+        text += f" beside {_part_names(row.beside) or 'its other Pods'}"
+    if horizon is Horizon.AT_BEST:
+        text += _AT_BEST
+    if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
+        text += ", even if empty"
+    return text
+
+
+# Topology
+
+
+def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phrase:
+    who = topology.group.group or topology.group.name or "it"
+    if all(row.domains for row in shortage.rows):
+        return (who, f" must be in one {topology.noun}, and no {topology.noun} suits all its Pods")
+    return (who, f" must be in one {topology.noun}, and its nodes lack the label {topology.key}")
+
+
+def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    topology = shortage.topology[-1]
+    if row.domains:
+        noun = by_count(len(row.domains), topology.noun, plural(topology.noun))
+        where = f"which it can use only in {noun} {first_few(row.domains)}"
+    else:
+        where = f"and no such node that it can use has the label {topology.key}"
+    yield (*_subject(shortage, row, "needs"), f" nodes with {row.selector or _requests_text(row)}, {where}")
+    yield from _unusable_node_details(row)
+
+
+def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> str:
+    needed = len(replicas.groups)
+    fitting = len(replicas.fitting)
+    later = _AT_BEST if shortage.horizon is Horizon.AT_BEST else ""
+    if replicas.need_own_domains:
+        in_each = _need_text(shortage.rows[0], shortage.horizon)
+        need = f"{needed} {plural(topology.noun)} that each have {in_each}"
+        return f"it needs {need}, {fitting or 'none'} {by_count(fitting or 1, 'has', 'have')} that{later}"
+    if shortage.horizon is Horizon.IF_EMPTY:
+        later = ", even on empty nodes"
+    room = f"there is room for {fitting or 'none'}{later}"
+    return f"it needs room for {needed} groups, each within one {topology.noun}, and {room}"
+
+
+def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Phrase]:
+    domain = f"{topology.noun} {topology.domain}"
+    if topology.is_pinned:
+        yield (f"members already run in {domain}, so the others must run there, too",)
+    elif topology is not shortage.topology[-1]:
+        who = topology.group.group or topology.group.name or "it"
+        yield (who, f" must be in one {topology.noun}; these figures are for the best, {topology.domain}")
+    if topology.replicas is not None:
+        yield from _replica_details(shortage, topology, topology.replicas)
+    if topology.passed_over:
+        has = by_count(len(topology.passed_over), "has", "have")
+        yield (f"{first_few(topology.passed_over)} {has} more room now, but too little even when jobs end",)
+
+
+def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> Iterator[Phrase]:
+    row = shortage.rows[0]
+    if not replicas.need_own_domains:
+        yield (f"{_part_names(replicas.groups)} each need {_need_text(row, shortage.horizon)}",)
+    room = _domain_room_text(row, shortage.horizon)
+    if not replicas.fitting:
+        yield (f"the best {topology.noun}, {topology.domain}, has {room}",)
+        return
+    count = len(replicas.fitting)
+    fit = f"{count_noun(count, 'group')} {by_count(count, 'fits', 'fit')}"
+    nearest = f"for the next group, the best {topology.noun}, {topology.domain}, has {room}"
+    yield (f"{fit} in {first_few(dict.fromkeys(replicas.fitting))}; {nearest}",)
+
+
+def _domain_text(shortage: NodeShortage) -> str:
+    return "".join(f" in {each.noun} {each.domain}" for each in shortage.topology[-1:])
+
+
+# The Pods, their nodes, and the jobs there
+
+
+def _pod_details(row: ShortageRow, horizon: Horizon) -> Iterator[Phrase]:
+    if len(row.parts) > 1:
+        counts = (f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in row.parts.items())
+        yield (f"{_join_names(list(counts))} must start together",)
+    if horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
+        yield (f"each Pod requests {_requests_text(row)}, so a node has room for one Pod",)
+
+
+def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    if row.unmet_labels:
+        yield (row.unmet_labels,)
+    if not (row.usable or row.closed) and row.requests[row.resource] > row.largest_after_daemons:
+        return
+    total = len(row.usable) + row.unusable_count
+    nodes = f"{count_noun(total, 'node')}{_with_selector(row) or _with_gpus(row)}{_domain_text(shortage)}"
+    if shortage.horizon is Horizon.IF_EMPTY:
+        if row.usable and row.unit is not Unit.NODES:
+            share = f"{len(row.usable)} of " if row.unusable_count else ""
+            yield (f"it can use {share}{nodes}: {first_few(compress_names(row.usable))}",)
+    elif total > 1 and row.in_use:
+        verb = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
+        unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
+        share = "all" if row.in_use == total else f"{row.in_use} of the"
+        yield (f"{share} {nodes} {by_count(row.in_use, *verb)} in use{unusable}",)
+    yield from _unusable_node_details(row)
+    if row.reserved:
+        yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for another job")),)
+    if row.nearest:
+        free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
+        limit = "only" if shortage.horizon is Horizon.NOW else "at best"
+        each = " each" if len(row.nearest) > 1 else ""
+        yield (
+            describe_nodes(NodesWithTrait(row.nearest, "has", f"{limit} {free} {row.resource} free{each}")),
+        )
+
+
+def _unusable_node_details(row: ShortageRow) -> Iterator[Phrase]:
+    traits = (*row.closed, *row.too_small)
+    for nodes in traits[:_MAX_TRAITS]:
+        yield (describe_nodes(nodes),)
+    if others := sorted(name for nodes in traits[_MAX_TRAITS:] for name in nodes.names):
+        yield (describe_nodes(NodesWithTrait(tuple(others), "is", "unusable for other reasons")),)
+
+
+def _holder_details(holders: Sequence[Holder]) -> Iterator[Phrase]:
+    lines: dict[tuple[str, bool], list[Holder]] = {}
+    for holder in holders:
+        lines.setdefault((holder.resource, holder.is_service), []).append(holder)
+    for (resource, is_service), alike in lines.items():
+        what = "Pod slots are" if resource == PODS else f"{resource} is"
+        named = [*map(_describe_holder, alike[:MAX_SHOWN]), *[()] * (len(alike) - MAX_SHOWN)]
+        lasting = by_count(len(alike), ", which does not end", ", which do not end") if is_service else ""
+        yield (f"{what} used by ", *join_first_few(named), lasting)
+
+
+def _describe_holder(holder: Holder) -> Phrase:
+    amount = format_amount(holder.resource, holder.amount)
+    if holder.job is None:
+        return (f"its own Pods ({amount})",)
+    return holder.job, Private(holder.job, f" ({amount}{holder.age})", "")
+
+
+def _with_selector(row: ShortageRow) -> str:
+    return f" with {row.selector}" if row.selector else ""
+
+
+def _with_gpus(row: ShortageRow) -> str:
+    return f" with {_join_names(row.gpus)}" if row.gpus else ""
+
+
+def _requests_text(row: ShortageRow) -> str:
+    return _join_names([_amount_text(*request) for request in row.requests.items()])
+
+
+def _amount_text(resource: str, amount: int) -> str:
+    if resource == PODS:
+        return count_noun(amount, "Pod slot")
+    return f"{format_amount(resource, amount)} {resource}"
+
+
+def _part_names(parts: Iterable[GangPart]) -> str:
+    return _join_names([part.name for part in parts if part.name])
+
+
+def _join_names(names: Sequence[str]) -> str:
+    if 1 < len(names) <= MAX_SHOWN:
+        return f"{', '.join(names[:-1])} and {names[-1]}"
+    return first_few(names)

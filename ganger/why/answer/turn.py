@@ -1,0 +1,165 @@
+"""The turn of a job that only has to wait: the jobs ahead, those that overtook it, and the advice to wait."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.contention import overtakes
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.ages import format_duration, format_duration_ceil
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import by_count, count_noun, ordinal
+from ganger.history.wait import WaitSummary, summarize_wait
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import latest_end_of
+from ganger.why.outlook.competing_jobs import (
+    CompetingJobs,
+    competing_jobs_for,
+    scarcest_resource,
+)
+
+WAITS_ITS_TURN: Final = "waits its turn"
+
+
+def with_turn(case: Case, main: Finding) -> Finding:
+    """Return `main` with the job's standing among the other waiting jobs, and with the remedy to wait.
+
+    A job is ahead if it is tried earlier and would take the room, or if a strict order puts it first.
+    """
+    competitors = competing_jobs_for(case, main) or CompetingJobs()
+    queued = queued_workload(case) if main.stage is Stage.QUEUE else None
+    queue = None if queued is None else queued.queue
+    is_strict = queue is not None and queue.queueing_strategy == "StrictFIFO"
+    others = [each for each in main.remedies if each.kind != Fix.WAIT_FOR_JOBS]
+    waits = (each for each in main.remedies if each.kind == Fix.WAIT_FOR_JOBS)
+    wait = next(waits, Remedy(kind=Fix.WAIT_FOR_JOBS, phrase=("wait until running jobs end",)))
+    rivals = set(wait.rivals)
+    ahead = [each for each in competitors.ahead if is_strict or not wait.proved or each.subject in rivals]
+
+    contested = "quota" if main.stage is Stage.QUEUE else "nodes"
+    is_gang = main.stage is not Stage.QUEUE and case.job.pods_need_each_other and len(case.job.pending) > 1
+    gets_room_in_pieces = is_gang or len(wait.subjects) > 1
+    # Kueue can prefer the job of a queue that need not borrow.
+    has_rivals_in_other_queues = queue is not None and rivals - {each.subject for each in competitors.behind}
+    if ahead:
+        wait = replace(wait, phrase=_wait_behind_phrase(ahead, contested, is_strict=is_strict))
+    elif rivals and (gets_room_in_pieces or has_rivals_in_other_queues):
+        later = join_first_few((Ref.parse(each),) for each in wait.rivals)
+        phrase = ("wait: running jobs must end, and ", *later, f" can pass it for the same {contested}")
+        wait = replace(wait, phrase=phrase)
+    else:
+        wait = _with_time_or_rivals(case, wait)
+
+    if overtakers := _describe_overtakers(case, main):
+        others += filter(None, [_anti_overtaking_remedy(case, main)])
+    standing = _describe_standing(len(ahead), len(competitors.ahead), overtakers, is_strict=is_strict)
+    return replace(main, standing=standing, remedies=(_with_deadline_warning(case, wait), *others))
+
+
+def _wait_behind_phrase(ahead: Sequence[Ref], contested: str, *, is_strict: bool) -> Phrase:
+    names = join_first_few((job,) for job in ahead)
+    if is_strict:
+        return (f"wait: it is {ordinal(len(ahead) + 1)} in line, behind ", *names)
+    verbs = by_count(len(ahead), "is ahead of it, and needs", "are ahead of it, and need")
+    return ("wait: ", *names, f" {verbs} the same {contested}")
+
+
+def _describe_standing(ahead: int, earlier: int, overtakers: str, *, is_strict: bool) -> str:
+    """Return the words after the job's name. The `earlier` jobs that are not ahead may need later room."""
+    least = "at least " if ahead < earlier else ""
+    behind = f"behind {least}{count_noun(ahead, 'job')}"
+    if overtakers and ahead:
+        return f"waits {behind}, and {overtakers} overtook it"
+    if overtakers:
+        return f"waits, and {overtakers} overtook it"
+    if ahead:
+        return f"{WAITS_ITS_TURN}, {behind}"
+    return f"{WAITS_ITS_TURN}, first in line" if is_strict else WAITS_ITS_TURN
+
+
+def _with_time_or_rivals(case: Case, wait: Remedy) -> Remedy:
+    """Add to the wait of a job with none ahead when the room is free at the latest, and who can take it."""
+    ends = [latest_end_of(case, Ref.parse(each)) for each in wait.subjects] if wait.proved else []
+    if ends and None not in ends:
+        end = max(each or 0 for each in ends)
+        within = format_duration_ceil(max(end - case.now, SECOND))
+        wait = replace(
+            wait,
+            phrase=(*wait.phrase, f"; by the time limits, the room is free within {within}"),
+            free_by=end,
+        )
+    return replace(wait, phrase=(*wait.phrase, "; but ", *wait.caveat)) if wait.caveat else wait
+
+
+def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
+    """Return `wait` with a warning if the waiting job can fail by its own deadline before its turn comes."""
+    end = min(
+        (part.facts.deadline for part in case.job.parts if part.facts and part.facts.deadline), default=0
+    )
+    if end <= case.now or (wait.free_by or end) < end:
+        return wait
+    left = f" can fail in {format_duration(end - case.now)}, unless its own deadline is raised"
+    return replace(wait, phrase=(*wait.phrase, "; but ", case.job.parts[0].ref, left))
+
+
+def wait_history_of_case(case: Case) -> WaitSummary:
+    """Return since when the job's Pod or group waits, and which jobs have overtaken it."""
+    return WaitSummary() if case.record is None else summarize_wait(case.cluster, case.state, case.record)
+
+
+def _describe_overtakers(case: Case, main: Finding) -> str:
+    """Return `3 later jobs` for the jobs that started first without a higher priority, or an empty text."""
+    queued, least = queued_workload(case), ""
+    if queued is not None and main.stage is Stage.QUEUE:
+        from ganger.domain.quota.objects import total_request
+
+        workload, resource = queued.workload, scarcest_resource(queued) or ""
+        flavors = queued.usable_flavors(workload)
+        count = sum(
+            overtakes(
+                each.created_us, each.priority, since=workload.created_us, own_priority=workload.priority
+            )
+            for each in queued.objects.workloads.values()
+            if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
+            if total_request(each.pod_sets, resource)
+            if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
+        )
+    else:
+        wait = case.cached(wait_history_of_case)
+        count = len(wait.overtaken_by) + wait.more_overtakers
+        least = "at least " if wait.overtakers_cut_off else ""
+    return f"{least}{count_noun(count, 'later job')}" if count else ""
+
+
+def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
+    """Return a remedy that stops later jobs from starting first; None if none applies or for a snapshot.
+
+    Only a log over time, from a watch or an audit log, shows that later jobs keep starting first.
+    """
+    state, queued = case.state, queued_workload(case)
+    if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
+        return None
+    if queued is not None and main.stage is Stage.QUEUE:
+        from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy
+
+        if queued.queue is None or queued.queue.queueing_strategy == "StrictFIFO":
+            return None
+        strict = queue_policy_remedy(queued.queue.name, "queueingStrategy", "StrictFIFO")
+        words = (*strict.phrase, ", so that no later job is admitted first")
+        return replace(strict, kind=Fix.STOP_OVERTAKING, phrase=words, edits=())
+    schedulers = {pod.spec.scheduler for pod in case.job.pending}
+    is_own = case.unit is not None and case.unit.is_scheduled_by_ganger
+    if state.policy is not None or not (
+        is_own or (schedulers == {DEFAULT_SCHEDULER} and not state.schedules)
+    ):
+        return None
+    how = "use --policy gpu" if is_own else "use ganger schedule --policy gpu"
+    words = (
+        f"{how}, which reserves nodes for a job after {format_duration(GpuPolicy().hold_after_us or 0)}",
+    )
+    return Remedy(kind=Fix.USE_POLICY_GPU, phrase=words)

@@ -1,0 +1,143 @@
+"""The room on each node: now, at best, and if it were empty. Arrays have one element for each node."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from ganger.domain.findings.shortage import Horizon
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask, NodeColumns
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.nodes.plugins.plugin import NodeTrait
+from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
+from ganger.domain.state.objects import Pod
+
+_UNLIMITED: Final = 1_000_000
+
+
+class NodeAccess(NamedTuple):
+    """The nodes that a Pod selects, those of them that it may use, and what closes each of the others."""
+
+    selected: Mask
+    allowed: Mask
+    closed_by: dict[NodeTrait, Mask]
+
+
+class NodeCapacity:
+    """The free resources of the nodes at each horizon.
+
+    `now` also counts what is reserved for other jobs. Without `at_best`, all other Pods are taken to end.
+    Even on an empty node, the job's `own` running Pods and the `daemons` use their requests.
+    """
+
+    def __init__(
+        self,
+        now: NodeUsage,
+        at_best: NodeUsage | None = None,
+        own: Sequence[Pod] = (),
+        daemons: Sequence[Pod] = (),
+    ) -> None:
+        self.columns = now.columns
+        self._now = now
+        self._at_best = at_best
+        self.own = own
+        self.daemons = daemons
+        self._free: dict[tuple[str, Horizon], AmountArray] = {}
+        self._after_daemons: dict[str, AmountArray] = {}
+        self._room: dict[tuple[PodShape, Horizon], AmountArray] = {}
+
+    def access(self, shape: PodShape) -> NodeAccess:
+        sizeless = replace(shape, requests=())
+        return self.columns.memoized(_node_access, sizeless, self._now.profile.disabled_filters)
+
+    def room(self, shape: PodShape, horizon: Horizon) -> AmountArray:
+        """Count the Pods of `shape` that fit on each node."""
+        if (shape, horizon) not in self._room:
+            self._room[shape, horizon] = self.room_by(shape, requests_of(shape), horizon)
+        return self._room[shape, horizon]
+
+    def room_by(self, shape: PodShape, resources: Iterable[str], horizon: Horizon) -> AmountArray:
+        """Count the Pods of `shape` that would fit on each node if only `resources` mattered."""
+        return self._count_pods(shape, {name: self.free(name, horizon) for name in resources})
+
+    def room_if_unreserved(self, shape: PodShape) -> AmountArray:
+        free = {
+            name: self.allocatable(name) - self._column(self._now.used, name) for name in requests_of(shape)
+        }
+        return self._count_pods(shape, free)
+
+    def free(self, resource: str, horizon: Horizon) -> AmountArray:
+        if (resource, horizon) not in self._free:
+            usage = {Horizon.NOW: self._now, Horizon.AT_BEST: self._at_best}.get(horizon)
+            if usage is None or resource not in usage.columns.column:
+                free = self._without_requests(self.after_daemons(resource), resource, self.own)
+            else:
+                free = usage.free(usage.columns.column[resource])
+            self._free[resource, horizon] = np.maximum(free, 0)
+        return self._free[resource, horizon]
+
+    def allocatable(self, resource: str) -> AmountArray:
+        return self._column(self._now.allocatable, resource)
+
+    def after_daemons(self, resource: str) -> AmountArray:
+        if resource not in self._after_daemons:
+            left = self._without_requests(self.allocatable(resource), resource, self.daemons)
+            self._after_daemons[resource] = left
+        return self._after_daemons[resource]
+
+    def _column(self, table: AmountArray, resource: str) -> AmountArray:
+        if resource not in self.columns.column:
+            return np.zeros(len(self.columns), dtype=np.int64)
+        return table[self.columns.column[resource]]
+
+    def _without_requests(self, amounts: AmountArray, resource: str, pods: Sequence[Pod]) -> AmountArray:
+        if not pods:
+            return amounts
+        left = amounts.tolist()
+        requests = {shape: request_of(shape, resource) for shape in {pod.spec.shape for pod in pods}}
+        for pod in pods:
+            if (row := self.columns.row.get(pod.node or "")) is not None:
+                left[row] = max(left[row] - requests[pod.spec.shape], 0)
+        return np.array(left, dtype=amounts.dtype)
+
+    def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
+        limits = []
+        for resource, amounts in free.items():
+            request = request_of(shape, resource)
+            limits.append((amounts.astype(object) if request > MAX_INT64_AMOUNT else amounts, request))
+        return count_pods_that_fit_per_node(limits, self.access(shape).allowed * _UNLIMITED)
+
+
+def requests_of(shape: PodShape) -> dict[str, int]:
+    """Return all that a Pod takes of a node: GPUs first, and its Pod slot last."""
+    requests = sorted(shape.requests, key=lambda request: gpus_first_key(request[0]))
+    return {**{name: int(amount) for name, amount in requests}, PODS: 1}
+
+
+def request_of(shape: PodShape, resource: str) -> int:
+    return 1 if resource == PODS else shape.requested(resource)
+
+
+def _node_access(columns: NodeColumns, shape: PodShape, disabled: tuple[str, ...]) -> NodeAccess:
+    plugins = [plugin for plugin in NODE_FILTERS if plugin.name not in disabled]
+    refused = {plugin.name: plugin.refused_nodes(columns, shape) for plugin in plugins}
+    no_nodes = np.zeros(len(columns), dtype=np.bool_)
+    selected = ~refused.get(NodeAffinityPlugin.name, no_nodes)
+    allowed = ~np.logical_or.reduce([no_nodes, *refused.values()])
+    closed_by: dict[NodeTrait, Mask] = {}
+    for row in np.flatnonzero(selected & ~allowed).tolist():
+        # A taint says more than a cordon, which often only follows from it.
+        traits = (plugin.describe_blocking_trait(columns.facts[row], shape) for plugin in reversed(plugins))
+        trait = next(filter(None, traits), NodeTrait("is", "cordoned"))
+        if trait.verb == "has":
+            trait = trait._replace(rest=f"{trait.rest}, which it does not tolerate")
+        if trait not in closed_by:
+            closed_by[trait] = no_nodes.copy()
+        closed_by[trait][row] = True
+    return NodeAccess(selected, allowed, closed_by)

@@ -1,0 +1,225 @@
+"""The Pods that must get nodes together, for each choice of groups with which a job could start."""
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import islice, product
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shortage import Choice, GangPart
+from ganger.domain.kube.gpu_names import is_accelerator
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
+from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.policies import group_to_try_for
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.reader import role_index
+from ganger.why.case.case import Case
+from ganger.why.case.group_names import subgroup_name
+
+_MAX_CHOICES: Final = 64
+"""A tree with more ways to start gets no arithmetic."""
+
+
+class PodSet(NamedTuple):
+    """`number` Pods of `shape` that must get nodes, and the equal Pods of their group that have nodes."""
+
+    part: GangPart
+    shape: PodShape
+    number: int
+    placed: tuple[Pod, ...] = ()
+
+
+class Demand(NamedTuple):
+    """A group in which all `pod_sets` and `children` must fit, within one domain of `topology_key`.
+
+    `pinned_to` is the domain of its running members. `running` are members that wait for the others.
+    """
+
+    part: GangPart = GangPart()
+    pod_sets: tuple[PodSet, ...] = ()
+    children: "tuple[Demand, ...]" = ()
+    topology_key: str | None = None
+    pinned_to: str | None = None
+    choice: Choice | None = None
+    running: tuple[Pod, ...] = ()
+
+    def walk(self) -> "Iterator[Demand]":
+        yield self
+        for child in self.children:
+            yield from child.walk()
+
+    @property
+    def all_pod_sets(self) -> list[PodSet]:
+        return [pod_set for group in self.walk() for pod_set in group.pod_sets]
+
+    @property
+    def likeness(self) -> Hashable:
+        """What equal replicas have in common."""
+        sizes = frozenset((pod_set.shape, pod_set.number) for pod_set in self.pod_sets)
+        return sizes, self.topology_key, self.pinned_to, *(child.likeness for child in self.children)
+
+
+def demands_of_entity(case: Case, state: State, entity: Entity) -> list[Demand]:
+    """Return the alternatives of which one must fit for `entity` to start; none if they are not known."""
+    job = case.job
+    if not entity.is_pod:
+        return _TreeReader(case, state).demands_of(group_to_try_for(state, entity))
+    if job.needed and job.needs_room_for_all and not (job.groups or job.missing):
+        return [demand_of_whole_job(case)]
+    return [demand_of_pods(case, list(state.pending_pods_of(entity)), 1)]
+
+
+def demand_of_whole_job(case: Case) -> Demand:
+    """Return the demand of a job without a group, if all the Pods that it needs must run at once."""
+    job = case.job
+    running = [pod for pod in job.bound if pod.deletion is None]
+    needed = job.needed - len(running) if job.needed else len(job.pending)
+    return demand_of_pods(case, job.pending, needed, running)
+
+
+def demand_of_pods(
+    case: Case,
+    pods: Sequence[Pod],
+    needed: int,
+    running: Sequence[Pod] = (),
+    required: frozenset[str] = frozenset(),
+) -> Demand:
+    """Return the demand of any `needed` of `pods`, which include the Pods with the keys `required`.
+
+    If the scheduler may leave Pods out, each kind of Pod counts as if those left out were of that kind.
+    """
+    spare = max(len(pods) - max(needed, 1), 0)
+    waiting = _by_counted_shape(pods, merges_kinds=spare > 0)
+    placed = {kind_of(shape): some for shape, some in _by_counted_shape(running, merges_kinds=True).items()}
+    pod_sets = []
+    for shape, equal in waiting.items():
+        number = max(len(equal) - spare, sum(pod.key in required for pod in equal))
+        if number > 0:
+            peers = tuple(placed.pop(kind_of(shape), ()))
+            pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers))
+    return Demand(pod_sets=tuple(pod_sets), running=tuple(running))
+
+
+def kind_of(shape: PodShape) -> PodShape:
+    """Return what Pods have in common that count together: their nodes, and their GPUs or all requests."""
+    gpus = tuple(request for request in shape.requests if is_accelerator(request[0]))
+    return replace(shape, requests=gpus or shape.requests)
+
+
+def smallest_shape(shapes: Sequence[PodShape]) -> PodShape:
+    """Return a shape that requests no more of any resource than each of `shapes`."""
+    least = {name: min(shape.requested(name) for shape in shapes) for name, _ in shapes[0].requests}
+    return replace(shapes[0], requests=tuple(request for request in least.items() if request[1]))
+
+
+def _by_counted_shape(pods: Iterable[Pod], *, merges_kinds: bool) -> dict[PodShape, list[Pod]]:
+    """Group Pods by the fields that the arithmetic reads."""
+    by_shape: dict[PodShape, list[Pod]] = {}
+    for pod in pods:
+        by_shape.setdefault(pod.spec.shape, []).append(pod)
+    groups: dict[PodShape, dict[PodShape, list[Pod]]] = {}
+    for shape, equal in by_shape.items():
+        counted = PodShape(
+            requests=shape.stated_requests,
+            tolerations=shape.tolerations,
+            node_selector=shape.node_selector,
+            required=shape.required,
+        )
+        key = kind_of(counted) if merges_kinds else counted
+        groups.setdefault(key, {}).setdefault(counted, []).extend(equal)
+    return {
+        smallest_shape(list(shapes)): [pod for equal in shapes.values() for pod in equal]
+        for shapes in groups.values()
+    }
+
+
+def _role_of(case: Case, pods: Sequence[Pod]) -> GangPart:
+    """Return the role of all `pods`, if their job has several roles."""
+    facts = case.job.parts[0].facts if case.job.parts else None
+    if facts is None or sum(role.number > 0 for role in facts.roles) < 2:
+        return GangPart()
+    index, *others = {role_index(facts.roles, pod) for pod in pods}
+    if others or index is None:
+        return GangPart()
+    return GangPart(facts.roles[index].name, is_role=True)
+
+
+class _TreeReader:
+    def __init__(self, case: Case, state: State) -> None:
+        self._case = case
+        self._state = state
+        self._asked_groups = {pod.group for pod in case.job.pending}
+
+    def demands_of(self, branch: GroupToTry) -> list[Demand]:
+        demands = [self._demand_of_leaf(branch)] if branch.is_leaf else self._demands_of_composite(branch)
+        key = None if len(branch.leader_subgroups) > 1 else branch.group.topology_key
+        domains = (labels.get(key or "") for _, labels in branch.all_running_members())
+        pinned_to = next(domains, None)
+        part = self._part_of(branch.group)
+        return [each._replace(part=part, topology_key=key, pinned_to=pinned_to) for each in demands]
+
+    def _demand_of_leaf(self, leaf: GroupToTry) -> Demand:
+        state = self._state
+        pods = with_follower_placeholders(state, leaf.group, [pod for pod, _ in leaf.members])
+        bound = (state.pods[key] for key in state.members_of(leaf.group.key).bound)
+        running = [pod for pod in bound if pod.deletion is None]
+        demand = demand_of_pods(self._case, pods, leaf.group.min_count - leaf.bound, running, leaf.needed)
+        if leaf.group.parent is None:
+            return demand
+        part = self._part_of(leaf.group)
+        return demand._replace(pod_sets=tuple(each._replace(part=part) for each in demand.pod_sets))
+
+    def _demands_of_composite(self, composite: GroupToTry) -> list[Demand]:
+        waiting = [
+            child
+            for child in composite.children
+            if any(child.all_members()) and self._state.forest.has_quorum(child.group)
+        ]
+        needed = composite.group.min_count - sum(child.has_minimum_running for child in composite.children)
+        if needed <= 1:  # its groups start one by one, so only those count that were asked about
+            waiting = [child for child in waiting if self._is_asked_about(child)] or waiting
+        unstarted = [child for child in waiting if not child.has_minimum_running]
+        candidates = unstarted if needed > 0 else unstarted or waiting
+        needed = max(needed, 1)
+
+        replicas: dict[Hashable, list[list[Demand]]] = {}
+        for child in sorted(candidates, key=lambda child: not self._is_asked_about(child)):
+            if not (demands := self.demands_of(child)):
+                return []
+            replicas.setdefault(tuple(each.likeness for each in demands), []).append(demands)
+        selections = _distinct_selections(list(replicas.values()), needed)
+        ways = list(islice((way for chosen in selections for way in product(*chosen)), _MAX_CHOICES + 1))
+        if len(ways) > _MAX_CHOICES:
+            return []
+        choice = None
+        if needed < len(candidates):
+            choice = Choice(needed, tuple(self._part_of(child.group) for child in candidates))
+        return [Demand(children=children, choice=choice) for children in ways]
+
+    def _is_asked_about(self, branch: GroupToTry) -> bool:
+        return any(each.is_leaf and each.group.key in self._asked_groups for each in branch.walk_groups())
+
+    def _part_of(self, group: Group) -> GangPart:
+        if group.parent is None:
+            return GangPart()
+        logged = self._case.state.group_of(group.subject)
+        if logged and logged.foreign and (name := subgroup_name(self._case, logged)):
+            return GangPart(name)
+        return GangPart(group.name, Ref.parse(group.subject))
+
+
+def _distinct_selections(replicas: Sequence[list[list[Demand]]], count: int) -> Iterator[list[list[Demand]]]:
+    """Yield the ways to take `count` groups from sets of equal groups. Which equal groups does not matter."""
+    unfinished: list[tuple[int, list[list[Demand]]]] = [(0, [])]
+    while unfinished:
+        index, chosen = unfinished.pop()
+        missing = count - len(chosen)
+        if not missing:
+            yield chosen
+        elif missing <= sum(map(len, replicas[index:])):
+            counts = range(min(missing, len(replicas[index])) + 1)
+            unfinished += ((index + 1, chosen + replicas[index][:taken]) for taken in counts)

@@ -1,0 +1,163 @@
+"""Finds the count by which a demand does not fit.
+
+Each count is an upper bound: it adds up the room of single nodes, by requests, selectors and taints alone. So
+a gap proves that no placement exists, and the absence of a gap proves nothing.
+
+1. A group has needs: for each kind of Pod, for their sum, and for small Pods beside large Pods.
+2. A group with a topology constraint lacks room if each domain does. The best domain stands for all.
+3. Sibling groups that each need a domain are counted like Pods, with domains in the place of nodes.
+"""
+
+from collections.abc import Iterator, Sequence
+from fractions import Fraction
+from typing import NamedTuple
+
+import numpy as np
+
+from ganger.domain.findings.shortage import GangPart, Horizon, Replicas, Topology
+from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Rows
+from ganger.why.checks.shortage.capacity import NodeCapacity
+from ganger.why.checks.shortage.demand import Demand
+from ganger.why.checks.shortage.needs import GroupNeeds, Need
+from ganger.why.explaining.topology_domains import domain_noun
+
+
+class Gap(NamedTuple):
+    """Needs that `nodes` do not meet. `size` is the missing share of each need, added up."""
+
+    needs: tuple[Need, ...]
+    nodes: Rows
+    size: Fraction
+    topology: tuple[Topology, ...] = ()
+
+
+class _DomainRank(NamedTuple):
+    is_never_enough: bool
+    lacks_some_nodes: bool
+    gap_size: Fraction
+    is_not_awaited: bool
+
+
+class GapFinder:
+    """Counts demands against one capacity. Of equally good domains, it takes one with `awaited` nodes."""
+
+    def __init__(self, capacity: NodeCapacity, awaited: Mask | None = None) -> None:
+        self._capacity = capacity
+        self._awaited = awaited
+        self._needs: dict[int, GroupNeeds] = {}
+
+    def find_gap(self, demand: Demand, horizon: Horizon) -> Gap | None:
+        nodes = np.arange(len(self._capacity.columns))
+        if horizon is Horizon.IF_EMPTY and (gap := self._gap_in_sum(demand, horizon, nodes)):
+            return gap  # it would not fit without its topology constraints either
+        return self._gap_of_group(demand, horizon, nodes)
+
+    def _gap_of_group(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+        if (key := demand.topology_key) is None:
+            return self._gap_within(demand, horizon, nodes)
+        topology = Topology(key, domain_noun(key), demand.part, None, is_pinned=demand.pinned_to is not None)
+        gaps = {}
+        ranks = {}
+        for name, inside in self._domains(demand, nodes):
+            if (gap := self._gap_within(demand, horizon, inside)) is None:
+                return None
+            gaps[name] = gap
+            is_never_enough = horizon is Horizon.IF_EMPTY or self._gap_within(demand, _later(horizon), inside)
+            ranks[name] = self._rank(demand, gap, inside, is_never_enough=bool(is_never_enough))
+        best = min(ranks, key=ranks.__getitem__, default=None)
+        if best is None or (ranks[best].lacks_some_nodes and not topology.is_pinned):
+            needs = self._needs_of(demand).by_kind
+            return Gap(tuple(needs), nodes, Fraction(len(needs)), (topology._replace(is_pinned=False),))
+        topology = topology._replace(domain=best, passed_over=_domains_with_more_room(ranks, best))
+        return gaps[best]._replace(topology=(topology, *gaps[best].topology))
+
+    def _gap_within(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+        """Find a gap on `nodes`, which already meet the group's own constraint."""
+        for constrained, replicas in self._needs_of(demand).constrained:
+            if len(replicas) > 1 and (gap := self._gap_of_replicas(constrained, replicas, horizon, nodes)):
+                return gap
+            if gap := self._gap_of_group(constrained, horizon, nodes):
+                return gap
+        return self._gap_in_sum(demand, horizon, nodes)
+
+    def _gap_in_sum(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
+        """Find a gap of all Pods together, regardless of topology."""
+        needs = self._needs_of(demand)
+        if gap := self._gap_of_needs(needs.by_kind, horizon, nodes):
+            return gap
+        gaps = (self._gap_of_needs([need], horizon, nodes) for need in needs.combined)
+        return next(filter(None, gaps), None)
+
+    def _gap_of_needs(self, needs: Sequence[Need], horizon: Horizon, nodes: Rows) -> Gap | None:
+        unmet = []
+        size = Fraction()
+        for need in needs:
+            if (missing := need.number - need.room(self._capacity, horizon, nodes)) > 0:
+                unmet.append(need)
+                size += Fraction(missing, need.number)
+        return Gap(tuple(unmet), nodes, size) if unmet else None
+
+    def _gap_of_replicas(
+        self, demand: Demand, groups: tuple[GangPart, ...], horizon: Horizon, nodes: Rows
+    ) -> Gap | None:
+        """Find whether the domains have room for too few of `groups`, each at least as large as `demand`."""
+        needs = self._needs_of(demand).by_kind
+
+        def count_groups(when: Horizon, inside: Rows) -> int:
+            return min(need.room(self._capacity, when, inside) // need.number for need in needs)
+
+        fitting: list[str] = []
+        gaps = {}
+        ranks = {}
+        most_in_one_domain = 0
+        for name, inside in self._domains(demand, nodes):
+            count = count_groups(horizon, inside)
+            if len(fitting) + count >= len(groups):
+                return None
+            fitting += [name] * count
+            most_in_one_domain = max(most_in_one_domain, count_groups(Horizon.IF_EMPTY, inside))
+            next_group = [need._replace(taken=count * need.number, beside=groups[:count]) for need in needs]
+            gap = self._gap_of_needs(next_group, horizon, inside)
+            assert gap is not None
+            gaps[name] = gap
+            is_never_enough = count_groups(_later(horizon), inside) <= count
+            ranks[name] = self._rank(demand, gap, inside, is_never_enough=is_never_enough)
+        if not most_in_one_domain:
+            return None  # a single group is too large, which is the simpler cause
+        best = min(ranks, key=ranks.__getitem__)
+        key = str(demand.topology_key)
+        replicas = Replicas(groups, tuple(fitting), most_in_one_domain == len(needs) == 1)
+        passed_over = tuple(name for name in _domains_with_more_room(ranks, best) if name not in fitting)
+        topology = Topology(key, domain_noun(key), demand.part, best, False, passed_over, replicas)
+        further_groups = len(groups) - len(fitting) - 1
+        return gaps[best]._replace(size=gaps[best].size + further_groups, topology=(topology,))
+
+    def _domains(self, demand: Demand, nodes: Rows) -> Iterator[tuple[str, Rows]]:
+        """Yield the domains among `nodes` that the group may choose, with their nodes."""
+        domains = self._capacity.columns.domains(str(demand.topology_key))
+        is_inside = np.zeros(len(domains.of), dtype=np.bool_)
+        is_inside[nodes] = True
+        for number in sorted(set(domains.of[nodes].tolist()) - {NO_DOMAIN}):
+            if demand.pinned_to in (None, domains.names[number]):
+                rows = domains.rows_of(number)
+                yield domains.names[number], rows[is_inside[rows]]
+
+    def _rank(self, demand: Demand, gap: Gap, nodes: Rows, *, is_never_enough: bool) -> _DomainRank:
+        needs = self._needs_of(demand).by_kind
+        has_nodes = all(need.room(self._capacity, Horizon.IF_EMPTY, nodes) for need in needs)
+        is_awaited = self._awaited is not None and self._awaited[nodes].any()
+        return _DomainRank(is_never_enough, not has_nodes, gap.size, not is_awaited)
+
+    def _needs_of(self, demand: Demand) -> GroupNeeds:
+        if id(demand) not in self._needs:
+            self._needs[id(demand)] = GroupNeeds(self._capacity, demand)
+        return self._needs[id(demand)]
+
+
+def _later(horizon: Horizon) -> Horizon:
+    return Horizon.AT_BEST if horizon is Horizon.NOW else Horizon.IF_EMPTY
+
+
+def _domains_with_more_room(ranks: dict[str, _DomainRank], best: str) -> tuple[str, ...]:
+    suitable = (name for name, rank in ranks.items() if not rank.lacks_some_nodes)
+    return tuple(name for name in suitable if ranks[name].gap_size < ranks[best].gap_size)

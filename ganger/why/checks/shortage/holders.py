@@ -1,0 +1,121 @@
+"""Finds the jobs whose Pods take the room that a row of a shortage lacks."""
+
+from collections.abc import Collection, Hashable
+from itertools import compress, islice
+from typing import NamedTuple
+
+import numpy as np
+
+from ganger.domain.describing.contention import pod_start_time
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shortage import Holder, Horizon, ShortageRow
+from ganger.domain.kube.ages import for_duration_suffix
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import controller_of
+from ganger.domain.workloads.jobs.owners import is_daemon_or_mirror_pod
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
+from ganger.why.checks.shortage.capacity import NodeCapacity, request_of
+from ganger.why.checks.shortage.needs import Need
+
+
+class Occupants(NamedTuple):
+    """The Pods on the nodes of `case`. On the copy `later`, the jobs have ended that are known to end.
+
+    `awaited` are the jobs that the answer advises to wait for.
+    """
+
+    case: Case
+    later: State | None = None
+    awaited: Collection[Ref] = ()
+
+    @property
+    def daemons(self) -> list[Pod]:
+        return self.case.cached_for_all_jobs(_daemon_pods)
+
+    @property
+    def awaited_nodes(self) -> set[str]:
+        return {str(pod.node) for job in self.awaited for pod in self.case.for_other_job(job).job.bound}
+
+    def stays(self, pod: Pod) -> bool:
+        if self.later is None:
+            return False
+        later_pod = self.later.pods.get(pod.key)
+        return later_pod is not None and not later_pod.terminal
+
+
+def find_holders(
+    occupants: Occupants, capacity: NodeCapacity, need: Need, row: ShortageRow, horizon: Horizon
+) -> tuple[Holder, ...]:
+    """Return the holders of a row: first the awaited jobs, then by amount, and last the jobs that stay."""
+    if horizon is Horizon.IF_EMPTY:
+        return ()
+    case = occupants.case
+    # A job beside a service is no holder if the service alone keeps the Pods off that node.
+    contested = {
+        False: _contested_nodes(capacity, need, row, horizon, Horizon.AT_BEST),
+        True: _contested_nodes(capacity, need, row, Horizon.AT_BEST, Horizon.IF_EMPTY),
+    }
+    holders = []
+    for job, pods in _pods_by_job(case, capacity, row).items():
+        blocking = (
+            (resource, pod)
+            for resource in row.requests
+            for pod in pods
+            if request_of(pod.spec.shape, resource) and pod.node in contested[occupants.stays(pod)][resource]
+        )
+        for resource, pod in islice(blocking, 1):
+            is_own = job == case.ref
+            is_service = not is_own and occupants.stays(pod) and not pod_will_end(case, pod)
+            holder = Holder(
+                job=None if is_own else job,
+                resource=resource,
+                amount=sum(request_of(each.spec.shape, resource) for each in pods),
+                age="" if is_service else for_duration_suffix(min(map(pod_start_time, pods)), case.now),
+                stays=occupants.stays(pod),
+                is_service=is_service,
+            )
+            holders.append(holder)
+    awaited = set(occupants.awaited)
+    holders.sort(key=lambda each: (each.stays, each.job not in awaited, -each.amount, each.job or case.ref))
+    return tuple(holders)
+
+
+def _contested_nodes(
+    capacity: NodeCapacity, need: Need, row: ShortageRow, before: Horizon, after: Horizon
+) -> dict[str, set[str]]:
+    """Return for each resource the nodes on which it allows less room `before` than there is `after`."""
+    nodes = np.array([capacity.columns.row[name] for name in row.usable], dtype=np.intp)
+    room_after = need.room_per_node(capacity, after, nodes)
+    contested = {}
+    for resource in row.requests:
+        by_resource = need if need.summed else need._replace(only=resource)
+        is_contested = by_resource.room_per_node(capacity, before, nodes) < room_after
+        contested[resource] = set(compress(row.usable, is_contested.tolist()))
+    return contested
+
+
+def _pods_by_job(case: Case, capacity: NodeCapacity, row: ShortageRow) -> dict[Ref, list[Pod]]:
+    nodes = set(row.usable)
+    fixed = {pod.key for pod in (*capacity.own, *capacity.daemons)}
+    by_job: dict[Ref, list[Pod]] = {}
+    for pod in case.state.bound_pods():
+        if pod.node not in nodes or pod.key in fixed:
+            continue
+        if any(request_of(pod.spec.shape, resource) for resource in row.requests):
+            by_job.setdefault(running_job_of(case, pod), []).append(pod)
+    return by_job
+
+
+def _daemon_pods(case: Case) -> list[Pod]:
+    """Return the Pods that belong to their nodes. Of Pods with equal labels, only one owner is read."""
+    alike: dict[Hashable, list[Pod]] = {}
+    for pod in case.state.bound_pods():
+        if pod.group is None:
+            alike.setdefault((pod.namespace, pod.labels or pod.name), []).append(pod)
+    candidates = [pods for pods in alike.values() if not controller_of(pods[0])]
+    manifests = case.manifests_at([pods[0].manifest for pods in candidates])
+    return [
+        pod for pods in candidates if is_daemon_or_mirror_pod(manifests[pods[0].manifest]) for pod in pods
+    ]

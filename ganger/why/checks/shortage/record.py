@@ -1,0 +1,171 @@
+"""Computes the shortage of a refused job: one value, from which all views word the cause and the holders."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shortage import Horizon, NodeShortage, ShortageRow
+from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.checks.shortage.capacity import NodeCapacity
+from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
+from ganger.why.checks.shortage.gaps import Gap, GapFinder
+from ganger.why.checks.shortage.holders import Occupants, find_holders
+from ganger.why.checks.shortage.rows import RowMaker
+
+_MAX_ROWS: Final = 3
+
+
+class WaitingPods(NamedTuple):
+    """The entity that was tried for a job, in the State on which it was tried."""
+
+    state: State
+    entity: Entity
+
+    @property
+    def pods(self) -> list[Pod]:
+        return list(self.state.pending_pods_of(self.entity))
+
+
+def with_holders(case: Case, finding: Finding, occupants: Occupants) -> Finding:
+    """Return `finding` with the jobs that use the room which it lacks, if it has a shortage."""
+    if finding.shortage is None:
+        return finding
+    shortage = find_shortage(case, [finding.shortage.horizon], occupants)
+    return finding if shortage is None else finding.with_shortage(shortage)
+
+
+def find_shortage(
+    case: Case, horizons: Sequence[Horizon], occupants: Occupants | None = None
+) -> NodeShortage | None:
+    """Return the job's shortage at the first of `horizons` at which it has one; None if no count shows one.
+
+    With `occupants`, the running Pods are looked at one by one, to count DaemonSets and to name holders.
+    """
+    if (waiting := _waiting_pods(case)) is None or not _can_count(waiting):
+        return None
+    if case.job.pods_need_each_other is not None:
+        demands = demands_of_entity(case, waiting.state, waiting.entity)
+        return shortage_of_demands(case, waiting, demands, horizons, occupants)
+    next_pod = demand_of_pods(case, waiting.pods[:1], 1)
+    shortage = shortage_of_demands(case, waiting, [next_pod], horizons, occupants)
+    if shortage is None and Horizon.NOW in horizons:
+        all_pods = demands_of_entity(case, waiting.state, waiting.entity)
+        shortage = shortage_of_demands(case, waiting, all_pods, [Horizon.NOW], occupants)
+    if shortage is None or shortage.never:
+        return shortage
+    return replace(shortage, runs_in_turn=max(case.job.wanted or 0, len(case.job.pods)) > 1)
+
+
+def exceeds_empty_nodes(state: State, demands: Sequence[Demand]) -> bool:
+    """Return True if none of the alternative `demands` would fit even if all other jobs ended."""
+    usage = state.nodes.usage_for_cycle()
+    finders = (GapFinder(NodeCapacity(usage, own=_running_members(demand))) for demand in demands)
+    gaps = (
+        finder.find_gap(demand, Horizon.IF_EMPTY) for finder, demand in zip(finders, demands, strict=True)
+    )
+    return bool(demands) and all(gaps)
+
+
+def shortage_of_demands(
+    case: Case,
+    waiting: WaitingPods,
+    demands: Sequence[Demand],
+    horizons: Sequence[Horizon],
+    occupants: Occupants | None = None,
+) -> NodeShortage | None:
+    """Return the shortage of the alternative that is nearest to a start; None unless all have a shortage."""
+    capacities = list(_capacities(case, waiting, demands, occupants))
+    for horizon in horizons:
+        gaps = []
+        for demand, capacity in zip(demands, capacities, strict=True):
+            awaited = capacity.columns.mask_of_names(occupants.awaited_nodes) if occupants else None
+            finder = GapFinder(capacity, awaited)
+            if (gap := finder.find_gap(demand, horizon)) is None:
+                break
+            is_hopeless = len(demands) > 1 and finder.find_gap(demand, Horizon.AT_BEST) is not None
+            gaps.append(((is_hopeless, gap.size), gap, demand, capacity))
+        if demands and len(gaps) == len(demands):
+            _, gap, demand, capacity = min(gaps, key=lambda each: each[0])
+            rows = tuple(_make_rows(gap, demand, capacity, horizon, occupants))
+            return NodeShortage(
+                horizon=horizon,
+                rows=rows,
+                topology=gap.topology,
+                choice=next((group.choice for group in demand.walk() if group.choice), None),
+                nominated=_nominated_pods(waiting, rows),
+            )
+    return None
+
+
+def _waiting_pods(case: Case) -> WaitingPods | None:
+    """Return the Pods that a scheduler refuses, or else the Pods as they would come before the scheduler."""
+    unit = case.unit
+    if unit is None or unit.entity is None or unit.scheduling_state is not SchedulingState.REFUSED:
+        from ganger.why.case.planned_pods import plan_job_with_all_pods
+
+        plan = plan_job_with_all_pods(case)
+        return None if plan.entity is None else WaitingPods(plan.trial.state, plan.entity)
+    system = unit.reported.gang_system
+    is_bound_singly = system is not None and not system.schedules  # but the job still needs all its Pods
+    if unit.is_scheduled_by_ganger or is_bound_singly or unit.dry_run.opinion is None:
+        return WaitingPods(unit.state, unit.entity)
+    state = unit.dry_run.opinion.before
+    return WaitingPods(state, state.queue.entities.get(unit.entity.name, unit.entity))
+
+
+def _can_count(waiting: WaitingPods) -> bool:
+    """Return False without nodes, or if the Pods may get devices, which are not among a node's resources."""
+    state = waiting.state
+    pods = list({pod.spec: pod for pod in waiting.pods}.values())
+    if not (pods and state.node_records and state.profile_for(pods).checks_resources):
+        return False
+    return not any(pod.spec.entries or shape.from_devices for pod, shape in pods_with_shapes(state, pods))
+
+
+def _capacities(
+    case: Case, waiting: WaitingPods, demands: Sequence[Demand], occupants: Occupants | None
+) -> Iterator[NodeCapacity]:
+    now = policy_of(waiting.state).node_usage_for(waiting.entity, waiting.pods, case.now)
+    at_best = None
+    if occupants is not None and occupants.later is not None:
+        at_best = occupants.later.nodes.usage_for_cycle()
+        if occupants.case is not case:  # the job was tried on the later copy
+            now = occupants.case.state.nodes.usage_for_cycle(now.profile)
+    for demand in demands:
+        yield NodeCapacity(now, at_best, _running_members(demand), occupants.daemons if occupants else ())
+
+
+def _running_members(demand: Demand) -> list[Pod]:
+    return [pod for group in demand.walk() for pod in group.running]
+
+
+def _make_rows(
+    gap: Gap, demand: Demand, capacity: NodeCapacity, horizon: Horizon, occupants: Occupants | None
+) -> Iterator[ShortageRow]:
+    for need in gap.needs[:_MAX_ROWS]:
+        is_whole_job = len(need.pod_sets) == len(demand.all_pod_sets)
+        row = RowMaker(capacity, need, gap.nodes, horizon).make_row(is_whole_job=is_whole_job)
+        if gap.topology and gap.topology[-1].domain is None:
+            nodes = (capacity.columns.facts[capacity.columns.row[name]] for name in row.usable)
+            domains = {node.labels.get(gap.topology[-1].key) for node in nodes}
+            row = replace(row, domains=tuple(sorted(filter(None, domains))))
+        elif occupants is not None:
+            row = replace(row, holders=find_holders(occupants, capacity, need, row, horizon))
+        yield row
+
+
+def _nominated_pods(waiting: WaitingPods, rows: Sequence[ShortageRow]) -> tuple[Ref, ...]:
+    if not (reserved := {node for row in rows for node in row.reserved}):
+        return ()
+    pods = blocking_nominated_pods(waiting.state, waiting.entity.priority, waiting.pods)
+    return tuple(sorted(Ref.parse(pod.subject) for pod in pods if pod.nominated in reserved))

@@ -1,0 +1,189 @@
+"""Makes the row of a shortage for one need: its figures, and an account of each node that it selects."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+from itertools import compress, product
+from typing import Final
+
+import numpy as np
+
+from ganger.domain.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
+from ganger.domain.kube.gpu_names import is_accelerator
+from ganger.domain.kube.node_selectors import term_text
+from ganger.domain.kube.readable_amounts import format_amount_pair
+from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.nodes.plugins.plugin import ClusterFacts
+from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
+from ganger.why.checks.shortage.needs import Need
+
+_LONGEST_SELECTOR: Final = 60
+
+
+class RowMaker:
+    """Describes `need` on `nodes` at `horizon`. Its masks have an element for each node of the cluster."""
+
+    def __init__(self, capacity: NodeCapacity, need: Need, nodes: Rows, horizon: Horizon) -> None:
+        self._capacity = capacity
+        self._need = need
+        self._nodes = nodes
+        self._horizon = horizon
+        self._requests = requests_of(need.shape)
+        self._access = capacity.access(need.shape)
+        self._selected = self._selected_nodes()
+        sizes = [capacity.after_daemons(name) >= amount for name, amount in self._requests.items()]
+        self._is_large_enough: Mask = np.logical_and.reduce(sizes)
+        self._usable = self._selected & self._access.allowed & self._is_large_enough
+
+    def make_row(self, *, is_whole_job: bool) -> ShortageRow:
+        capacity = self._capacity
+        need = self._need
+        resources = self._limiting_resources()
+        placed = self._placed_pods_per_node()
+        nearest, nearest_free = self._nearest_nodes(resources[0])
+        parts: Counter[GangPart] = Counter()
+        for pod_set in need.pod_sets:
+            parts[pod_set.part] += pod_set.number
+        return ShortageRow(
+            parts=dict(parts) if all(part.name for part in parts) else {GangPart(): parts.total()},
+            is_whole_job=is_whole_job,
+            requests={name: self._requests[name] for name in resources},
+            unit=self._unit(placed),
+            needed=need.number,
+            placed=int(placed.sum()),
+            room={horizon: need.room(capacity, horizon, self._nodes) for horizon in Horizon},
+            beside=need.beside,
+            selector=self._selector_text(),
+            gpus=tuple(filter(is_accelerator, self._requests)),
+            usable=self._names(self._usable),
+            closed=tuple(self._closed_nodes()),
+            too_small=tuple(self._small_nodes()),
+            in_use=self._count_nodes_in_use(placed),
+            reserved=self._names(self._reserved_nodes),
+            nearest=nearest,
+            nearest_free=nearest_free,
+            largest=int(capacity.allocatable(resources[0])[self._selected].max(initial=0)),
+            largest_after_daemons=int(capacity.after_daemons(resources[0])[self._selected].max(initial=0)),
+            unmet_labels=self._unmet_labels(),
+        )
+
+    def _selected_nodes(self) -> Mask:
+        """Return the nodes that the Pods mean. A request for GPUs selects nodes as a label would."""
+        selected = np.zeros_like(self._access.selected)
+        selected[self._nodes] = self._access.selected[self._nodes]
+        if self._need.shape.node_selector or self._need.shape.required:
+            return selected
+        for resource in filter(is_accelerator, self._requests):
+            selected &= self._capacity.columns.memoized(_nodes_listing_resource, resource)
+        return selected
+
+    def _limiting_resources(self) -> list[str]:
+        """Return the fewest resources that give the same room as all. GPUs lead if they alone are too few."""
+        if resource := self._need.summed or self._need.only:
+            return [resource]
+        for name, amount in self._requests.items():
+            if not (self._capacity.after_daemons(name)[self._selected] >= amount).any():
+                return [name]
+
+        def room_by(resources: Iterable[str]) -> int:
+            return int(self._capacity.room_by(self._need.shape, resources, self._horizon)[self._usable].sum())
+
+        needed = self._need.number + self._need.taken
+        limiting = sorted(self._requests, key=lambda name: room_by([name]) >= needed)
+        room = room_by(limiting)
+        kept = 1 if room_by(limiting[:1]) < needed else 0
+        for name in reversed(limiting[kept:]):
+            if room_by(other for other in limiting if other != name) == room:
+                limiting.remove(name)
+        return limiting
+
+    def _placed_pods_per_node(self) -> AmountArray:
+        placed = np.zeros(len(self._usable), dtype=np.int64)
+        rows = self._capacity.columns.row
+        for pod_set in () if self._need.summed else self._need.pod_sets:
+            np.add.at(placed, [rows[pod.node] for pod in pod_set.placed if pod.node in rows], 1)
+        return placed * self._usable
+
+    def _unit(self, placed: AmountArray) -> Unit:
+        """Count in nodes if each Pod needs a node of its own, and each usable node could take one."""
+        if self._need.summed:
+            return Unit.AMOUNT
+        if self._need.only:
+            return Unit.PODS
+        if self._need.number + placed.sum() == 1 and not self._usable.any():
+            return Unit.NODES
+        sizes = [self._capacity.after_daemons(name) // 2 >= amount for name, amount in self._requests.items()]
+        can_share_node = np.logical_and.reduce(sizes)[self._usable if self._usable.any() else self._selected]
+        pods = self._capacity.room(self._need.shape, Horizon.IF_EMPTY) + placed
+        return Unit.NODES if (pods[self._usable] == 1).all() and not can_share_node.any() else Unit.PODS
+
+    def _closed_nodes(self) -> Iterator[NodesWithTrait]:
+        for trait, nodes in self._access.closed_by.items():
+            if names := self._names(nodes & self._selected & self._is_large_enough):
+                yield NodesWithTrait(names, *trait)
+
+    def _small_nodes(self) -> Iterator[NodesWithTrait]:
+        left = self._selected & ~self._is_large_enough
+        sources = {
+            "allocatable": self._capacity.allocatable,
+            "beside DaemonSets": self._capacity.after_daemons,
+        }
+        for (remark, amounts_of), (resource, request) in product(sources.items(), self._requests.items()):
+            if not left.any():
+                return
+            amounts = amounts_of(resource)
+            small = left & (amounts < request)
+            left = left & ~small
+            if small.any():
+                most = int(amounts[small].max())
+                limit = "only" if amounts[small].min() == most else "at most"
+                amount = f"{limit} {format_amount_pair(resource, most, request)[0]}" if most else "no"
+                yield NodesWithTrait(self._names(small), "has", f"{amount} {resource} {remark}")
+
+    def _count_nodes_in_use(self, placed: AmountArray) -> int:
+        nodes = np.flatnonzero(self._usable & ~self._reserved_nodes)
+        room = self._need.room_per_node(self._capacity, self._horizon, nodes)
+        if_empty = self._need.room_per_node(self._capacity, Horizon.IF_EMPTY, nodes)
+        return int(np.count_nonzero((room < if_empty) | (if_empty == 0) | (placed[nodes] > 0)))
+
+    @cached_property
+    def _reserved_nodes(self) -> Mask:
+        if self._horizon is not Horizon.NOW:
+            return np.zeros_like(self._usable)
+        shape = self._need.shape
+        return self._usable & (
+            self._capacity.room(shape, Horizon.NOW) < self._capacity.room_if_unreserved(shape)
+        )
+
+    def _nearest_nodes(self, resource: str) -> tuple[tuple[str, ...], int]:
+        if self._horizon is Horizon.IF_EMPTY or self._need.summed:
+            return (), 0
+        free = self._capacity.free(resource, self._horizon)
+        other_gpus = [name for name in self._requests if name != resource and is_accelerator(name)]
+        has_gpus = self._capacity.room_by(self._need.shape, other_gpus, self._horizon) > 0
+        is_short = self._usable & has_gpus & ~self._reserved_nodes & (free < self._requests[resource])
+        most = int(free[is_short].max(initial=0))
+        return (self._names(is_short & (free == most)), most) if most else ((), 0)
+
+    def _selector_text(self) -> str:
+        shape = self._need.shape
+        terms = [f"{key}={value}" for key, value in shape.node_selector]
+        if shape.required:
+            terms.append(" or ".join(map(term_text, shape.required)))
+        text = ", ".join(terms)
+        return text if len(text) <= _LONGEST_SELECTOR else "the labels that it selects"
+
+    def _unmet_labels(self) -> str:
+        if self._access.selected.any():
+            return ""
+        cluster = ClusterFacts(self._capacity.columns.facts)
+        return "; ".join(NodeAffinityPlugin().explain(self._need.shape, cluster))
+
+    def _names(self, nodes: Mask) -> tuple[str, ...]:
+        return tuple(compress(self._capacity.columns.names, nodes.tolist()))
+
+
+def _nodes_listing_resource(columns: NodeColumns, resource: str) -> Mask:
+    """Return the nodes that list `resource`, even with none left: then their devices have failed."""
+    return np.array([resource in node.allocatable for node in columns.facts], dtype=np.bool_)
