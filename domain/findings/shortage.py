@@ -33,7 +33,8 @@ class GangPart(NamedTuple):
 
     name: str = ""
     group: Ref | None = None
-    is_role: bool = False
+    role_size: int = 0
+    """How many Pods the role has; 0 for a group."""
 
 
 class NodesWithTrait(NamedTuple):
@@ -74,6 +75,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     room: dict[Horizon, int]
     beside: tuple[GangPart, ...]
     """The parts of the job whose Pods need the same nodes. `room` is what these Pods leave."""
+    has_other_own_pods: bool
+    """Whether running Pods of the same groups, other than those `placed`, reduce the room."""
 
     selector: str
     """The labels that the Pods select; empty if they select none."""

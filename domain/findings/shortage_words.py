@@ -86,26 +86,27 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     if shortage.runs_in_turn:
         return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
     part, *others = row.parts
-    if not part.name or (others and (row.is_whole_job or part.is_role)):
+    if not part.name or (others and (row.is_whole_job or part.role_size)):
         return (f"it {verb}",)
     if others:
         return (f"{_part_names(row.parts)} {plural_verb}",)
-    if part.is_role:
-        return (f"its {part.name} {by_count(row.parts[part], f'Pod {verb}', f'Pods {plural_verb}')}",)
+    if part.role_size:
+        return (f"its {part.name} {by_count(part.role_size, f'Pod {verb}', f'Pods {plural_verb}')}",)
     return (part.group or part.name, f" {verb}")
 
 
 def _oversized_text(row: ShortageRow, where: str) -> str:
     request = row.requests[row.resource]
+    per_pod = " per Pod" if row.needed > 1 else ""
     kind = _with_selector(row) or ("" if row.resource in row.gpus else _with_gpus(row))
     node = f"node{kind}{where}"
     if not row.largest:
-        return f"{_amount_text(row.resource, request)} per Pod, and no {node} has any"
+        return f"{_amount_text(row.resource, request)}{per_pod}, and no {node} has any"
     if request > row.largest:
         asked, largest = format_amount_pair(row.resource, request, row.largest)
-        return f"{asked} {row.resource} per Pod, and the largest {node} has only {largest}"
+        return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {largest}"
     asked, left = format_amount_pair(row.resource, request, row.largest_after_daemons)
-    return f"{asked} {row.resource} per Pod, and the largest {node} has only {left} beside its DaemonSets"
+    return f"{asked} {row.resource}{per_pod}, and the largest {node} has only {left} beside its DaemonSets"
 
 
 def _need_text(row: ShortageRow, horizon: Horizon) -> str:
@@ -136,8 +137,8 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
         if not row.usable:
             return f"and {_none_usable_text(row)}"
         if row.unit is Unit.NODES and not row.beside:
-            if row.unusable_count:
-                return f"and can use only {room} of the {len(row.usable) + row.unusable_count}"
+            if (total := _count_nodes_as_needed(row)) > room:
+                return f"and can use only {room} of the {total}"
             return f"and there {by_count(room, 'is', 'are')} only {room}"
     elif counts_nodes and not row.beside:
         if horizon is Horizon.AT_BEST:
@@ -147,10 +148,19 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
 
 
 def _none_usable_text(row: ShortageRow) -> str:
-    count = row.unusable_count
+    count = _count_nodes_as_needed(row)
     if not count:
         return "there is none"
-    return by_count(count, "cannot use the only one", f"can use none of the {count}")
+    if row.unit is Unit.NODES:
+        return by_count(count, "cannot use the only one", f"can use none of the {count}")
+    return by_count(count, "cannot use the only suitable node", f"can use none of the {count} suitable nodes")
+
+
+def _count_nodes_as_needed(row: ShortageRow) -> int:
+    """Count the nodes that match the words of the need: its selector, or else its requests."""
+    if row.selector:
+        return len(row.usable) + row.unusable_count
+    return len(row.usable) + sum(len(nodes.names) for nodes in row.closed)
 
 
 def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
@@ -169,10 +179,12 @@ def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
         text = str(room or "none")
     if row.beside:
         text += f" beside {_part_names(row.beside) or 'its other Pods'}"
+    elif row.has_other_own_pods:
+        text += " beside its running Pods"
     if horizon is Horizon.AT_BEST:
         text += _AT_BEST
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
-        text += ", even if empty"
+        text += ", even without other jobs"
     return text
 
 
@@ -251,7 +263,8 @@ def _pod_details(row: ShortageRow, horizon: Horizon) -> Iterator[Phrase]:
         counts = (f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in row.parts.items())
         yield (f"{_join_names(list(counts))} must start together",)
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
-        yield (f"each Pod requests {_requests_text(row)}, so a node has room for one Pod",)
+        pods = f"each of {_pods_text(row)}"
+        yield (f"{pods} requests {_requests_text(row)}, and needs a node of its own",)
 
 
 def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
@@ -260,15 +273,18 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
     if not (row.usable or row.closed) and row.requests[row.resource] > row.largest_after_daemons:
         return
     total = len(row.usable) + row.unusable_count
-    nodes = f"{count_noun(total, 'node')}{_with_selector(row) or _with_gpus(row)}{_domain_text(shortage)}"
     if shortage.horizon is Horizon.IF_EMPTY:
         if row.usable and row.unit is not Unit.NODES:
-            share = f"{len(row.usable)} of " if row.unusable_count else ""
-            yield (f"it can use {share}{nodes}: {first_few(compress_names(row.usable))}",)
+            verb = by_count(sum(row.parts.values()) + row.placed, "does", "do")
+            usable = by_count(len(row.usable), "the only node", f"the {len(row.usable)} nodes")
+            names = first_few(compress_names(row.usable))
+            yield (f"{_pods_text(row)} {verb} not fit on {usable} that it can use: {names}",)
     elif total > 1 and row.in_use:
         verb = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
+        kind = " that it selects" if row.selector else _with_gpus(row)
+        nodes = f"{total} nodes{kind}{_domain_text(shortage)}"
         unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
-        share = "all" if row.in_use == total else f"{row.in_use} of the"
+        share = "all" if row.in_use == total > 2 else f"{row.in_use} of the"
         yield (f"{share} {nodes} {by_count(row.in_use, *verb)} in use{unusable}",)
     yield from _unusable_node_details(row)
     if row.reserved:
@@ -306,6 +322,11 @@ def _describe_holder(holder: Holder) -> Phrase:
     if holder.job is None:
         return (f"its own Pods ({amount})",)
     return holder.job, Private(holder.job, f" ({amount}{holder.age})", "")
+
+
+def _pods_text(row: ShortageRow) -> str:
+    count = sum(row.parts.values()) + row.placed
+    return f"{'its' if row.is_whole_job else 'the'} {by_count(count, 'Pod', f'{count} Pods')}"
 
 
 def _with_selector(row: ShortageRow) -> str:

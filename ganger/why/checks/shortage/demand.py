@@ -25,7 +25,7 @@ _MAX_CHOICES: Final = 64
 
 
 class PodSet(NamedTuple):
-    """`number` Pods of `shape` that must get nodes, and the equal Pods of their group that have nodes."""
+    """`number` Pods of `shape` that must get nodes, and the running Pods of their group and size."""
 
     part: GangPart
     shape: PodShape
@@ -68,7 +68,7 @@ def demands_of_entity(case: Case, state: State, entity: Entity) -> list[Demand]:
     job = case.job
     if not entity.is_pod:
         return _TreeReader(case, state).demands_of(group_to_try_for(state, entity))
-    if job.needed and job.needs_room_for_all and not (job.groups or job.missing):
+    if job.needed and job.needs_room_for_all and not job.groups:
         return [demand_of_whole_job(case)]
     return [demand_of_pods(case, list(state.pending_pods_of(entity)), 1)]
 
@@ -77,7 +77,8 @@ def demand_of_whole_job(case: Case) -> Demand:
     """Return the demand of a job without a group, if all the Pods that it needs must run at once."""
     job = case.job
     running = [pod for pod in job.bound if pod.deletion is None]
-    needed = job.needed - len(running) if job.needed else len(job.pending)
+    uncreated = sum(role.number for role in job.missing)
+    needed = job.needed - len(running) - uncreated if job.needed else len(job.pending)
     return demand_of_pods(case, job.pending, needed, running)
 
 
@@ -94,12 +95,14 @@ def demand_of_pods(
     """
     spare = max(len(pods) - max(needed, 1), 0)
     waiting = _by_counted_shape(pods, merges_kinds=spare > 0)
-    placed = {kind_of(shape): some for shape, some in _by_counted_shape(running, merges_kinds=True).items()}
+    placed: dict[Hashable, list[Pod]] = {}
+    for shape, equal in _by_counted_shape(running, merges_kinds=True).items():
+        placed.setdefault(kind_of(shape).requests, []).extend(equal)
     pod_sets = []
     for shape, equal in waiting.items():
         number = max(len(equal) - spare, sum(pod.key in required for pod in equal))
         if number > 0:
-            peers = tuple(placed.pop(kind_of(shape), ()))
+            peers = tuple(placed.get(kind_of(shape).requests, ()))
             pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers))
     return Demand(pod_sets=tuple(pod_sets), running=tuple(running))
 
@@ -145,7 +148,7 @@ def _role_of(case: Case, pods: Sequence[Pod]) -> GangPart:
     index, *others = {role_index(facts.roles, pod) for pod in pods}
     if others or index is None:
         return GangPart()
-    return GangPart(facts.roles[index].name, is_role=True)
+    return GangPart(facts.roles[index].name, role_size=max(facts.roles[index].number, len(pods)))
 
 
 class _TreeReader:

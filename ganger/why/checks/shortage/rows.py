@@ -1,7 +1,7 @@
 """Makes the row of a shortage for one need: its figures, and an account of each node that it selects."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import compress, product
 from typing import Final
@@ -15,7 +15,8 @@ from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
-from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
+from ganger.domain.state.objects import Pod
+from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
 from ganger.why.checks.shortage.needs import Need
 
 _LONGEST_SELECTOR: Final = 60
@@ -54,6 +55,7 @@ class RowMaker:
             placed=int(placed.sum()),
             room={horizon: need.room(capacity, horizon, self._nodes) for horizon in Horizon},
             beside=need.beside,
+            has_other_own_pods=self._has_other_own_pods(resources),
             selector=self._selector_text(),
             gpus=tuple(filter(is_accelerator, self._requests)),
             usable=self._names(self._usable),
@@ -101,9 +103,21 @@ class RowMaker:
     def _placed_pods_per_node(self) -> AmountArray:
         placed = np.zeros(len(self._usable), dtype=np.int64)
         rows = self._capacity.columns.row
-        for pod_set in () if self._need.summed else self._need.pod_sets:
-            np.add.at(placed, [rows[pod.node] for pod in pod_set.placed if pod.node in rows], 1)
+        nodes = (pod.node for pod in self._placed_pods.values())
+        np.add.at(placed, [rows[node] for node in nodes if node in rows], 1)
         return placed * self._usable
+
+    @cached_property
+    def _placed_pods(self) -> dict[str, Pod]:
+        pod_sets = () if self._need.summed else self._need.pod_sets
+        return {pod.key: pod for pod_set in pod_sets for pod in pod_set.placed}
+
+    def _has_other_own_pods(self, resources: Sequence[str]) -> bool:
+        others = [pod for pod in self._capacity.own if pod.key not in self._placed_pods]
+        nodes = {
+            str(pod.node) for pod in others if any(request_of(pod.spec.shape, each) for each in resources)
+        }
+        return bool(nodes) and not nodes.isdisjoint(self._names(self._usable))
 
     def _unit(self, placed: AmountArray) -> Unit:
         """Count in nodes if each Pod needs a node of its own, and each usable node could take one."""
