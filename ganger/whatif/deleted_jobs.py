@@ -55,7 +55,7 @@ def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
 
 def _deletion_events(case: Case) -> Iterator[Payload]:
     """Yield the events that delete a job and its Kueue Workload, which releases its quota."""
-    yield from job_deletion_events(case.job)
+    yield from job_deletion_events(case.state, case.job)
     if (workload := stored_workload_manifest(case)) is not None:
         metadata = workload["metadata"]
         key = f"{case.ref.namespace}/{metadata['name']}"

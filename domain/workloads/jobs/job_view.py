@@ -92,6 +92,23 @@ def root_group_of(state: State, record: Pod | Group) -> Group | None:
     return None if group is None else state.forest.ancestor_chain(group.kind, group.key).root or group
 
 
+def unshared_root_groups(state: State, job: JobView) -> list[Group]:
+    """Return the job's root groups that go with it, because no other job has or awaits a place in them."""
+    return [root for root in job.groups if not _is_shared_with_other_jobs(state, job, root)]
+
+
+def _is_shared_with_other_jobs(state: State, job: JobView, root: Group) -> bool:
+    leaves = list(state.leaf_group_keys(root.kind, root.key))
+    members = {pod.key for pod in state.bound_pods_below(root.kind, root.key)}
+    members.update(key for leaf in leaves for key in state.members_of(leaf).pending)
+    if not members <= {pod.key for pod in job.pods}:
+        return True
+    if root.foreign or root.subject == job.ref.subject or job.missing or not job.pods:
+        return False
+    has_empty_group = not {pod.group for pod in job.pods}.issuperset(leaves)
+    return has_empty_group  # its Pods come from another job
+
+
 def _view_of_job(state: State, node: JobNode) -> JobView:
     parts: dict[JobNode, JobPart] = {}
     top, pods, lacking = _collect_job_parts(state, node, parts)

@@ -11,6 +11,8 @@ from ganger.domain.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
 from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.log.events import ObjectGone, PodUpdated
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
@@ -106,7 +108,9 @@ def copy_after_running_jobs(case: Case) -> LaterCopy:
     scheduler = next((pod.spec.scheduler for pod in case.job.pending), "")
     if not published_policy_events(case.state, scheduler):
         scheduler = ""
-    spared = frozenset((*_own_running_job(case), *jobs_required_by_affinity(case)))
+    spared = frozenset(
+        (*_own_running_job(case), *jobs_required_by_affinity(case), *case.cached(_jobs_required_for_quorum))
+    )
     return case.cached_for_all_jobs(
         lambda _: _end_running_jobs(case, spared, scheduler), (LaterCopy, spared, scheduler)
     )
@@ -118,6 +122,33 @@ def _own_running_job(case: Case) -> Iterator[Ref]:
         own = case.for_other_job(running_job_of(case, pod))
         if job_will_end(case, own.ref) and not _has_pods_to_come(own):
             yield own.ref
+
+
+def _jobs_required_for_quorum(case: Case) -> list[Ref]:
+    """Return the running jobs of the same gang without which its waiting Pods would lack their quorum."""
+    waiting = next(iter(case.job.pending), None)
+    root = None if waiting is None else root_group_of(case.state, waiting)
+    if waiting is None or root is None or _is_gated(case.state, waiting):
+        return []
+    bound = case.state.bound_pods_below(root.kind, root.key)
+    siblings = dict.fromkeys(running_job_of(case, pod) for pod in bound)
+    required = []
+    trial = case.trial()
+    for sibling in siblings:
+        if sibling == running_job_of(case, waiting):
+            continue
+        after_end = trial.fork()
+        _end_pods(after_end, case.for_other_job(sibling).job.bound)
+        if _is_gated(after_end.state, waiting):
+            required.append(sibling)
+        else:
+            trial = after_end
+    return required
+
+
+def _is_gated(state: State, pod: Pod) -> bool:
+    entity = state.entity_of(pod)
+    return entity is None or entity.gate is not None
 
 
 def jobs_required_by_affinity(case: Case) -> list[Ref]:

@@ -30,7 +30,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
+from ganger.domain.workloads.jobs.job_view import JobView, unshared_root_groups, view_of
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
@@ -143,7 +143,7 @@ def events_for_read_only_edit(
     elif reader is None:
         return [ObjectGone(key=key, kind=kind.name, uid=stored.uid)]
     else:
-        return list(job_deletion_events(view_of(state, manifests_at, ref)))
+        return list(job_deletion_events(state, view_of(state, manifests_at, ref)))
     facts = None if reader is None else read_job_facts(reader, manifest)
     body = Raw(
         canonical_json(manifest if reader is None else with_pod_count_summary(reader, manifest, facts))
@@ -155,7 +155,7 @@ def events_for_read_only_edit(
     before = job.parts[0].facts if job.parts else None
     if reader.keeps_its_size and before is not None and facts.roles != before.roles:
         # It is submitted again.
-        return [seen, *job_deletion_events(job._replace(parts=job.parts[1:], groups=()))]
+        return [seen, *job_deletion_events(state, job._replace(parts=job.parts[1:], groups=()))]
     return [seen, *map(pod_deleted_event, _pods_lost_by_job_change(job, reader, facts))]
 
 
@@ -173,10 +173,10 @@ def _merge_applied_manifest(
     return manifest
 
 
-def job_deletion_events(job: JobView) -> Iterator[Payload]:
+def job_deletion_events(state: State, job: JobView) -> Iterator[Payload]:
     """Yield the events that delete a job and all that it owns."""
     yield from map(pod_deleted_event, job.pods)
-    yield from map(group_deleted_event, job.groups)
+    yield from map(group_deleted_event, unshared_root_groups(state, job))
     for part in job.parts:
         if part.declared is not None and part.manifest is not None:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)

@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.workloads.jobs.job_view import unshared_root_groups
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.readers.batch import DEFAULT_BACKOFF_LIMIT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
@@ -74,11 +75,9 @@ def edits_simulating_job_end(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...
 
 
 def own_groups_of(case: Case) -> Iterator[Group]:
-    """Yield the job's groups, children first, unless they have bound Pods of other jobs."""
-    own = {pod.key for pod in case.job.pods}
-    for root in case.job.groups:
-        if own.issuperset(pod.key for pod in case.state.bound_pods_below(root.kind, root.key)):
-            yield from reversed(list(case.state.forest.tree(root).groups()))
+    """Yield the job's groups, children first, but no group of a tree that it shares with other jobs."""
+    for root in unshared_root_groups(case.state, case.job):
+        yield from reversed(list(case.state.forest.tree(root).groups()))
 
 
 def diagnose_ended_job_leftovers(case: Case) -> StalledJob | None:
