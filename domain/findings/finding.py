@@ -8,6 +8,8 @@ import msgspec
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, CONTENTION_CODES, NOT_READ, Code
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.findings.quota_shortage_words import describe_quota_shortage, quota_shortage_facts
 from ganger.domain.findings.remedy_kinds import Fix as Fix  # whoever makes a Remedy needs it
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.findings.shortage import NodeShortage
@@ -103,7 +105,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     except for `waitForRetry`: on a copy, a queue decides anew.
     The test sets `proved`, `remains` (what still blocks the job) and `evicts`. `then_waits` means that the
     remaining blockers clear when running jobs end. `rivals` are waiting jobs that could take the room first,
-    and `caveat` warns of them.
+    and `caveat` warns of them. `remaining_code` is the code of the finding that `remains`.
 
     `before` and `after` are the old and new value, and `for_job` is a number of new nodes. `free_by` is the
     time, in microseconds, by which the jobs to wait for must have ended. `commands` are shell commands, which
@@ -128,6 +130,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     commands: tuple[str, ...] = ()
     proved: bool = False
     remains: Phrase = ()
+    remaining_code: str | None = None
     evicts: tuple[str, ...] = ()
     loses: tuple[Loss, ...] = ()
     gains: tuple[str, ...] = ()
@@ -210,7 +213,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     is_unmodelled: bool = False
     never: bool = False
     topic: Topic | None = None
-    shortage: NodeShortage | None = None
+    shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""
     is_detail: bool = False
 
@@ -223,10 +226,14 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         """The whole cause, which can be read without the summary."""
         if self.shortage is None:
             return self.clauses
+        if isinstance(self.shortage, QuotaShortage):
+            return *quota_shortage_facts(self.shortage), *self.clauses
         return describe_shortage(self.shortage), *shortage_details(self.shortage), *self.clauses
 
-    def with_shortage(self, shortage: NodeShortage) -> "Finding":
+    def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
         """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
+        if isinstance(shortage, QuotaShortage):
+            return msgspec.structs.replace(self, summary=describe_quota_shortage(shortage), shortage=shortage)
         is_whole_cause = self.needs_change and not shortage.runs_in_turn
         summary = describe_shortage(shortage) if is_whole_cause else self.summary
         row = shortage.rows[0]

@@ -6,6 +6,7 @@ import msgspec
 
 from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
+from ganger.domain.findings.quota_shortage import QuotaRow, QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage, Unit
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
@@ -37,7 +38,7 @@ class ShownShortage(msgspec.Struct, frozen=True, kw_only=True):
     """The first count by which a job lacks room. Under a topology constraint, it is for the best domain."""
 
     resource: str
-    """The scarcest resource."""
+    """The scarcest resource. The `gpu` of a KAI Queue is counted in thousandths."""
     unit: Unit
     """What the figures count: `nodes`, `pods`, or an `amount` of the resource in base units."""
     needed: int
@@ -74,7 +75,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     topic: Topic | msgspec.UnsetType = msgspec.UNSET
     """Marks a finding that is no cause, such as a `note`. Left out for a cause."""
     shortage: ShownShortage | msgspec.UnsetType = msgspec.UNSET
-    """The figures of a lack of room. Left out if no count explains the cause."""
+    """The figures of a lack of room or quota. Left out if no count explains the cause."""
     standing: str | msgspec.UnsetType = msgspec.UNSET
     """How the job stands among the others, such as `waits its turn, behind 3 jobs`. Only in the headline."""
     level: int = 1
@@ -155,11 +156,11 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     )
 
 
-def _render_shortage(shortage: NodeShortage) -> ShownShortage:
+def _render_shortage(shortage: NodeShortage | QuotaShortage) -> ShownShortage:
     row = shortage.rows[0]
     return ShownShortage(
         resource=row.resource,
-        unit=row.unit,
+        unit=Unit.AMOUNT if isinstance(row, QuotaRow) else row.unit,
         needed=row.needed,
         room=row.room[shortage.horizon],
         horizon=shortage.horizon,

@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.demand import demand_of_whole_job
-from ganger.why.checks.shortage.holders import Occupants
+from ganger.why.checks.shortage.holders import Occupants, with_quota_holders_sorted
 from ganger.why.checks.shortage.record import exceeds_empty_nodes, find_shortage, with_holders
 from ganger.why.outlook.later_copies import jobs_required_by_affinity
 from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, prospect_of
@@ -52,7 +53,9 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return list(findings)  # those Pods are still on the copy, where their check does not run
     counterpart = prospect.counterpart_in(findings)
     lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)
-    if prospect.remains.shortage is not None:
+    if isinstance(prospect.remains.shortage, QuotaShortage):
+        lasting = lasting.with_shortage(_lasting_quota_shortage(case, prospect.remains.shortage))
+    elif prospect.remains.shortage is not None:
         lasting = lasting.with_shortage(_lasting_shortage(case, findings, prospect.remains.shortage))
     elif counterpart is None:
         lasting = replace(lasting, clauses=(("once running jobs have ended:",), *lasting.clauses))
@@ -88,6 +91,11 @@ def _lasting_shortage(case: Case, findings: Sequence[Finding], on_copy: NodeShor
     return replace(on_copy, horizon=Horizon.AT_BEST, rows=tuple(rows))
 
 
+def _lasting_quota_shortage(case: Case, on_copy: QuotaShortage) -> QuotaShortage:
+    shortage = on_copy.as_lasting()
+    return with_quota_holders_sorted(shortage, Occupants(case)) if _is_detailed(case) else shortage
+
+
 def _with_standing(case: Case, main: Finding) -> Finding:
     if not _is_detailed(case):
         return replace(main, standing=WAITS_ITS_TURN)
@@ -114,7 +122,9 @@ def _remarks_on_outlook(case: Case, findings: Sequence[Finding], prospect: Prosp
 
 def _forgoes_preemption(case: Case, main: Finding) -> bool:
     """Return True if a holder has a lower priority, but the job's Pods never preempt."""
-    if main.shortage is None or not case.job.pending:
+    if main.stage is not Stage.SCHEDULING or not isinstance(main.shortage, NodeShortage):
+        return False
+    if not case.job.pending:
         return False
     own = case.job.pending[0].spec
     jobs = (holder.job for row in main.shortage.rows for holder in row.holders if holder.job)

@@ -52,8 +52,8 @@ def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> lis
         )
     for cause in causes:
         # A remedy after which only another cause remains has lifted its own cause.
-        others = {each.summary for each in causes if each is not cause}
-        is_lifted = any(each.remains in others for each in cause.remedies)
+        others = {each.code for each in causes} - {cause.code}
+        is_lifted = any(each.remaining_code in others for each in cause.remedies)
         if not cause.remedies or (cause.code in STEPS and not is_lifted):
             return [
                 _append_steps(case, each, [next_step_for(case, each)]) if each is cause else each

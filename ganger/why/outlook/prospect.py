@@ -67,6 +67,8 @@ class Prospect(NamedTuple):
         if (lasting := self.remains) is None:
             return None
         causes = [each for each in findings if each.needs_change and each.stage is lasting.stage]
+        if lasting.stage is not Stage.SCHEDULING:
+            return next((each for each in causes if each.code == lasting.code), None)
         if lasting.shortage is not None:
             return next((each for each in causes if each.shortage is not None), None)
         return next((each for each in causes if each.code == lasting.code and each.shortage is None), None)

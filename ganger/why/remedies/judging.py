@@ -69,7 +69,7 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     needs_checks |= unit is not None and unit.dry_run.has_unmodelled_fields
     after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
-        return replace(with_test_result(remedy, others), remains=())
+        return replace(with_test_result(remedy, others), remains=(), remaining_code=None)
     left = remaining_findings(after, findings, case)
     if remedy.evicts:  # no check waits for the victims to end
         left = [each for each in left if each.stage is not Stage.SCHEDULING]
@@ -107,10 +107,11 @@ def with_test_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
     remedy.
     """
     blocking = [each for each in left if each.needs_change or each.code == Code.SCHEDULING_PREEMPTION_PAUSED]
-    remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
-    return replace(
-        remedy, proved=not (blocking or any(each.leaves_placement_open for each in left)), remains=remains
-    )
+    proved = not (blocking or any(each.leaves_placement_open for each in left))
+    blocker = next((each for each in blocking if each.stage is not Stage.STARTUP), None)
+    if blocker is None:
+        return replace(remedy, proved=proved, remains=(), remaining_code=None)
+    return replace(remedy, proved=proved, remains=blocker.summary, remaining_code=blocker.code)
 
 
 def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remedy:

@@ -345,7 +345,9 @@ def _is_sufficient_capacity_remedy(remedy: Remedy) -> bool:
 
 def _without_useless_remedies(finding: Finding) -> Finding:
     """Drop the remedies after which the job still waits in a queue, if another remedy gets it admitted."""
-    useful = tuple(each for each in finding.remedies if each.remains != finding.summary or each.then_waits)
+    useful = tuple(
+        each for each in finding.remedies if each.remaining_code != finding.code or each.then_waits
+    )
     has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
     return replace(finding, remedies=useful) if has_better else finding
 

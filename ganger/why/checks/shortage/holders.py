@@ -5,9 +5,11 @@ from itertools import compress, islice
 from typing import NamedTuple
 
 import numpy as np
+from msgspec.structs import replace
 
 from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Holder, Horizon, ShortageRow
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.state.objects import Pod
@@ -16,6 +18,8 @@ from ganger.domain.state.wanted_pods import controller_of
 from ganger.domain.workloads.jobs.owners import is_daemon_or_mirror_pod
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
+from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS
+from ganger.why.checks.awaited.stalled_jobs import job_exists
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of
 from ganger.why.checks.shortage.needs import Need
 
@@ -80,6 +84,26 @@ def find_holders(
     awaited = set(occupants.awaited)
     holders.sort(key=lambda each: (each.stays, each.job not in awaited, -each.amount, each.job or case.ref))
     return tuple(holders)
+
+
+def with_quota_holders_sorted(shortage: QuotaShortage, occupants: Occupants) -> QuotaShortage:
+    """Return `shortage` with the awaited jobs first among its holders, and with the services set apart."""
+    awaited = set(occupants.awaited)
+    rows = []
+    for row in shortage.rows:
+        holders = dict(sorted(row.holders.items(), key=lambda each: each[0] not in awaited))
+        services = dict(row.services)
+        for job in islice(row.holders, MAX_EXAMINED_JOBS):
+            if _is_service(occupants.case, job):
+                services[job] = holders.pop(job)._replace(age="")
+        rows.append(replace(row, holders=holders, services=services))
+    return replace(shortage, rows=tuple(rows))
+
+
+def _is_service(case: Case, job: Ref) -> bool:
+    if not job_exists(case, job):
+        return False
+    return not all(pod_will_end(case, pod) for pod in case.for_other_job(job).job.bound)
 
 
 def _contested_nodes(

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage, ShortageRow
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
@@ -19,7 +20,7 @@ from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.shortage.capacity import NodeCapacity
 from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
-from ganger.why.checks.shortage.holders import Occupants, find_holders
+from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
 
 _MAX_ROWS: Final = 3
@@ -40,6 +41,8 @@ def with_holders(case: Case, finding: Finding, occupants: Occupants) -> Finding:
     """Return `finding` with the jobs that use the room which it lacks, if it has a shortage."""
     if finding.shortage is None:
         return finding
+    if isinstance(finding.shortage, QuotaShortage):
+        return finding.with_shortage(with_quota_holders_sorted(finding.shortage, occupants))
     shortage = find_shortage(case, [finding.shortage.horizon], occupants)
     return finding if shortage is None else finding.with_shortage(shortage)
 
