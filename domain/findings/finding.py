@@ -246,6 +246,8 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         facts = self.facts
         words = [] if self.summary in facts else list(self.summary)
         gap = ": " if words else ""
+        if self.standing:
+            words.insert(0, f"it {self.standing}; ")
         for clause in facts:
             words += (gap, *clause)
             gap = " " if _ends_with_colon(clause) else "; "

@@ -59,7 +59,7 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     status: Effect
     """What the finding means for the job."""
     text: str
-    """`summary` and `clauses` as one sentence."""
+    """`standing`, `summary` and `clauses` as one sentence."""
     summary: str
     """The finding in a few words."""
     clauses: tuple[str, ...]
@@ -92,8 +92,8 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
     @property
     def details(self) -> str:
-        """`text` without the summary, unless that is all."""
-        return self.text.removeprefix(f"{self.summary}: ")
+        """`text` without the standing and the summary, unless that is all."""
+        return self.text.removeprefix(f"it {self.standing}; ").removeprefix(f"{self.summary}: ")
 
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):

@@ -49,7 +49,7 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         return list(findings)
     if prospect.remains is None:
         return [replace(findings[0], summary=("a job ahead of it cannot start",)), *findings[1:]]
-    if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING and not prospect.remains.never:
+    if findings[0].code == Code.SCHEDULING_HELD_BY_TERMINATING:
         return list(findings)  # those Pods are still on the copy, where their check does not run
     counterpart = prospect.counterpart_in(findings)
     lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)

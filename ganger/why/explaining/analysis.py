@@ -46,6 +46,8 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     domain: str | None = None
     topology_key: str | None = None
     absent: tuple[str, ...] = ()
+    remarks: tuple[Phrase, ...] = ()
+    """Why the Pods must fit as they do, if no field of their group shows it."""
     has_other_rules: bool = False
     """Whether a rule other than requests, selectors, taints and cordons has refused a node."""
 

@@ -181,7 +181,10 @@ def _build_root_cause(
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource or lacking)
         domain = best.domain
     first, *more = misfit.clauses
-    more += _affinity_clauses(state, pinned)
+    remarks = _affinity_clauses(state, pinned)
+    more += remarks
+    if shapes and last.text == NEEDED_MEMBER:
+        remarks.append(_describe_fit_count(last, names_without_namespace(shapes[-1].pods)[0]))
     if where := _last_tried_domain_clause(enclosing):
         first = (*first, f",{where}")
     return RootCause(
@@ -194,6 +197,7 @@ def _build_root_cause(
         resource=misfit.resource,
         domain=domain,
         topology_key=None if pinned is None else pinned.topology_key,
+        remarks=tuple(remarks),
         has_other_rules=_has_other_rules(shapes, () if pinned is None else pinned.placements),
     )
 

@@ -135,8 +135,8 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
         shortage = find_shortage(
             case, (Horizon.IF_EMPTY, Horizon.NOW) if is_countable else (Horizon.IF_EMPTY,)
         )
-    if shortage is None or not is_countable:
-        finding = replace(finding, clauses=(*refusal_cause_clauses(analysis), *finding.clauses))
+    clauses = cause.remarks if cause and shortage and is_countable else refusal_cause_clauses(analysis)
+    finding = replace(finding, clauses=(*clauses, *finding.clauses))
     if cause is not None:
         finding = replace(
             finding,

@@ -159,7 +159,8 @@ class _TreeReader:
 
     def demands_of(self, branch: GroupToTry) -> list[Demand]:
         demands = [self._demand_of_leaf(branch)] if branch.is_leaf else self._demands_of_composite(branch)
-        key = None if len(branch.leader_subgroups) > 1 else branch.group.topology_key
+        tried, *further_leaders = branch.leader_subgroups or [branch]
+        key = None if further_leaders else tried.group.topology_key
         domains = (labels.get(key or "") for _, labels in branch.all_running_members())
         pinned_to = next(domains, None)
         part = self._part_of(branch.group)
