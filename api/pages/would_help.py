@@ -20,7 +20,7 @@ from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.describing.figures import format_subject
-from ganger.domain.findings.remedy_kinds import Fix
+from ganger.domain.findings.finding import Fix
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -150,7 +150,7 @@ class RemedyComparisonView:
         never = "does not start"
         if not self._tried.complete:
             never += f" within {format_duration(self._length)}"
-        if self._tried.change.kind == Fix.WAIT_FOR_JOBS:
+        if self._tried.change.is_wait_for_jobs:
             return (
                 f"Waiting changes nothing: "
                 f"{name} {never if start is None else f'starts {_start_delay_text(start)}'}."

@@ -230,6 +230,10 @@ class TreeNode(ExplanationPart, frozen=True, kw_only=True):
     """The value of that label that the attempt chose, or that its findings are about. Otherwise None."""
     refused_domains: int = 0
     """How many domains were tried, if the group fitted in no domain. Otherwise 0."""
+    gated: int | UnsetType = UNSET
+    """How many of its Pods have scheduling gates. Left out unless the group is gated, and has such Pods."""
+    skipped: bool | UnsetType = UNSET
+    """True if the last attempt refused a group above before it tried this group. Otherwise left out."""
     children: "tuple[TreeNode, ...]" = ()
     """The groups directly below this group."""
 

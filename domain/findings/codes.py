@@ -82,6 +82,7 @@ class Code:
     SCHEDULING_PORTS: Final = "scheduling.ports"
     SCHEDULING_PREEMPTION: Final = "scheduling.preemption"
     SCHEDULING_PREEMPTION_PAUSED: Final = "scheduling.preemptionPaused"
+    SCHEDULING_REPORTED: Final = "scheduling.reported"
     SCHEDULING_RESOURCE_ABSENT: Final = "scheduling.resourceAbsent"
     SCHEDULING_RESOURCE_CLAIMS: Final = "scheduling.resourceClaims"
     SCHEDULING_RESOURCE_MISSPELT: Final = "scheduling.resourceMisspelt"

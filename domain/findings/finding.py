@@ -98,6 +98,14 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
+class LoweredRequest(msgspec.Struct, frozen=True):
+    """A Pod's request for `resource` before and after a remedy, in base units."""
+
+    resource: str
+    before: int
+    after: int
+
+
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A suggested change that may let a job start: an instruction, and the `edits` that carry it out.
 
@@ -117,6 +125,9 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     puts the job on hardware that was not meant for it. `is_detail` hides it from the default answer.
     `suspends` means that Kueue stops the Pods of `evicts`, by suspending their jobs.
 
+    `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
+    A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
+
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
     """
@@ -127,6 +138,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     subjects: tuple[str, ...] = ()
     before: str | None = None
     after: str | None = None
+    lowered: LoweredRequest | None = None
+    condition: str = ""
     commands: tuple[str, ...] = ()
     proved: bool = False
     remains: Phrase = ()
@@ -141,6 +154,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     misplaces: bool = False
     suspends: bool = False
     then_waits: bool = False
+    is_open_ended: bool = False
     rivals: tuple[str, ...] = ()
     caveat: Phrase = ()
     for_job: int | None = None

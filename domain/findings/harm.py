@@ -6,7 +6,7 @@ part of the job's wishes, add quota or nodes, change the job. Untested advice co
 cures the main cause. Last are the remedies that lift a policy, and those that stop Pods.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from math import fsum
 from typing import Final
 
@@ -15,11 +15,10 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import PutObject, RecreateObjects
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.remedy_kinds import Fix, Harm
-from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Fix, Harm
 
-_DELETING_KINDS: Final = frozenset((Fix.DELETE, Fix.DELETE_MEMBERS))
-_SHRINKING_KINDS: Final = frozenset((Fix.LOWER_MINIMUM, Fix.LOWER_REQUEST))
+_DELETING_KINDS: Final = (Fix.DELETE, Fix.DELETE_MEMBERS)
+_SHRINKING_KINDS: Final = (*FEWER_MEMBERS_KINDS, Fix.LOWER_REQUEST)
 
 
 def harm_of(remedy: Remedy) -> Harm:
@@ -46,14 +45,14 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
     for finding in findings:
         for each in finding.remedies:
             harm = _harm_as_repair(finding, each) if needs_repair else harm_of(each)
-            shrinks = {Fix.LOWER_MINIMUM} if needs_repair else _SHRINKING_KINDS
+            shrinks = FEWER_MEMBERS_KINDS if needs_repair else _SHRINKING_KINDS
             gives_up = harm is Harm.GIVES_UP or (needs_repair and each.kind is Fix.DROP_GROUPS)
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
             is_detail |= each.misplaces or _stops_work_but_rivals_gain(each)
-            is_detail |= finding.is_about_capacity and not gives_up and _is_any_of(each, shrinks)
+            is_detail |= finding.is_about_capacity and not gives_up and each.kind.includes(*shrinks)
             is_detail |= is_mistake and (harm is Harm.OTHER_NODES or each.kind is Fix.USE_OTHER_NODES)
             is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS
-            is_detail |= has_idle_nodes and _is_any_of(each, {Fix.ADD_NODES})
+            is_detail |= has_idle_nodes and each.kind.includes(Fix.ADD_NODES)
             remedy = replace(each, is_detail=is_detail)
             ranked.append((_remedy_sort_key(remedy, harm, is_of_cause=finding is findings[0]), remedy))
     remedies = [each for _, each in sorted(ranked, key=lambda each: each[0])]
@@ -68,23 +67,26 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
 
 
 def _harm_as_repair(finding: Finding, remedy: Remedy) -> Harm:
-    """Return the harm for a job that cannot start: it may have forgotten a toleration, or give up a half.
-
-    With less cpu a job only gets slower, so that has no limit.
-    """
+    """Return the harm for a job that cannot start: it may have forgotten a toleration, or give up a half."""
     needs_tainted_nodes = finding.code == Code.SCHEDULING_TAINTS or finding.never
     if remedy.kind == Fix.TOLERATE and needs_tainted_nodes and harm_of(remedy) is Harm.RECREATES:
         return Harm.AS_MEANT
-    may_shrink = remedy.kind is Fix.LOWER_MINIMUM or (remedy.kind == Fix.LOWER_REQUEST and finding.never)
-    if may_shrink and remedy.before and remedy.after:
-        before, after = (parse_quantity(each.split()[0]) for each in (remedy.before, remedy.after))
-        if 2 * after >= before or remedy.before.endswith(" cpu"):
-            return Harm.GIVES_UP
+    if _is_bearable_reduction(finding, remedy):
+        return Harm.GIVES_UP
     return harm_of(remedy)
 
 
-def _is_any_of(remedy: Remedy, kinds: Collection[str]) -> bool:
-    return any(each in kinds for each in remedy.kind.split("+"))
+def _is_bearable_reduction(finding: Finding, remedy: Remedy) -> bool:
+    """Return True if the job keeps half of its Pods, or half of a request that no node can meet.
+
+    With less cpu a job only gets slower, so that has no limit.
+    """
+    if remedy.kind == Fix.LOWER_MINIMUM and remedy.before and remedy.after:
+        return 2 * int(remedy.after) >= int(remedy.before)
+    request = remedy.lowered
+    if request is None or not finding.never:
+        return False
+    return request.resource == "cpu" or 2 * request.after >= request.before
 
 
 def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
@@ -94,7 +96,7 @@ def _stops_work_but_rivals_gain(remedy: Remedy) -> bool:
 
 def _stops_running_work(remedy: Remedy) -> bool:
     return (
-        bool(remedy.evicts or remedy.loses or _is_any_of(remedy, _DELETING_KINDS))
+        bool(remedy.evicts or remedy.loses or remedy.kind.includes(*_DELETING_KINDS))
         and not remedy.stops_no_work
     )
 
@@ -113,7 +115,7 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[
         remedy.leaves_job_blocked and harm is not Harm.AS_MEANT,
         leads.index(True),
         stops,
-        stops and _is_any_of(remedy, _DELETING_KINDS),
+        stops and remedy.kind.includes(*_DELETING_KINDS),
         harm >= Harm.WRONG_HARDWARE,
         not (is_tested or (is_of_cause and harm <= Harm.MORE_NODES and harm is not Harm.GIVES_UP)),
         round(1000 * fsum(each.cards for each in remedy.loses)),

@@ -2,7 +2,8 @@
 
 import enum
 from collections.abc import Iterable
-from typing import Final, Self
+from dataclasses import dataclass
+from typing import Final
 
 
 class Harm(enum.IntEnum):
@@ -30,25 +31,33 @@ class Harm(enum.IntEnum):
     """A rule that protects a namespace or the cluster goes, for all later jobs too."""
 
 
-class RemedyKind(str):
-    """The name of a kind of remedy in JSON. No kind can be made without its harm, also none of a plugin."""
+@dataclass(frozen=True)
+class RemedyKind:
+    """A kind of remedy. Kinds with different harms can have the same `json_name`, and are not equal.
 
-    __slots__ = ("harm",)
+    The kind of a remedy with several parts has their kinds in `parts`.
+    """
+
+    json_name: str
     harm: Harm
-
-    def __new__(cls, name: str, harm: Harm) -> Self:
-        kind = super().__new__(cls, name)
-        kind.harm = harm
-        return kind
-
-    def __reduce__(self) -> tuple[type[Self], tuple[str, Harm]]:
-        return type(self), (str(self), self.harm)
+    parts: "tuple[RemedyKind, ...]" = ()
 
     @classmethod
-    def combined(cls, kinds: Iterable["RemedyKind"]) -> Self:
+    def combined(cls, kinds: Iterable["RemedyKind"]) -> "RemedyKind":
         """Return the kind of a remedy with several parts. It counts as its worst part."""
-        every = list(kinds)
-        return cls("+".join(every), max(each.harm for each in every))
+        parts = tuple(part for kind in kinds for part in kind.single_kinds)
+        if len(parts) == 1:
+            return parts[0]
+        json_name = "+".join(part.json_name for part in parts)
+        return cls(json_name, max(part.harm for part in parts), parts)
+
+    @property
+    def single_kinds(self) -> "tuple[RemedyKind, ...]":
+        return self.parts or (self,)
+
+    def includes(self, *kinds: "RemedyKind") -> bool:
+        """Return True if this kind, or one of its parts, is among `kinds`."""
+        return any(part in kinds for part in self.single_kinds)
 
 
 class Fix:
@@ -142,3 +151,9 @@ class Fix:
     WAIT_FOR_JOBS: Final = RemedyKind("waitForJobs", Harm.NOTHING)
     WAIT_FOR_RETRY: Final = RemedyKind("waitForRetry", Harm.NOTHING)
     WATCH_NAMESPACE: Final = RemedyKind("watchNamespace", Harm.NOTHING)
+
+
+FEWER_MEMBERS_KINDS: Final = (Fix.LOWER_MINIMUM, Fix.DROP_GROUPS)
+"""The kinds that lower the minimum of a group: its Pods, or its groups."""
+FEWER_RULES_KINDS: Final = (Fix.DROP_CONSTRAINT, Fix.DROP_PLACEMENT)
+"""The kinds that remove a scheduling rule from a job."""

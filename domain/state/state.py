@@ -75,7 +75,7 @@ class State:
     the time of the last event. `other_objects` has the remaining stored objects, by kind.
     """
 
-    def __init__(self) -> None:  # noqa: PLR0915 - each part is one statement, and its description another
+    def __init__(self) -> None:
         self.position = 0
         self.at = 0
         self.config = SchedulerConfigured()

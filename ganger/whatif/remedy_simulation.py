@@ -151,7 +151,7 @@ def proved_remedies_by_name(
     `sees` must be the visibility filter with which the explanation was rendered.
     """
     tested = {
-        (each.kind, tuple(filter(sees, each.subjects)), each.after): each
+        (each.kind.json_name, tuple(filter(sees, each.subjects)), each.after): each
         for each in found_help.remedies
         if each.proved and each.edits
     }

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.remedy_kinds import Fix
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.findings.shown import ShownFinding, render_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import PodDeleted
@@ -32,6 +32,7 @@ from ganger.why.outlook.prospect import prospect_of
 from ganger.why.question import findings_with_remedies
 
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
+_TEMPLATE_KINDS: Final = (Fix.CHANGE_TEMPLATE, Fix.USE_OTHER_NODES)
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
 _RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them|both) again|, after you delete it")
 
@@ -54,7 +55,7 @@ def with_remedies(
         remedies = [_adapt_to_unsubmitted_job(case, each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
         remedies.sort(
-            key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind != "changeTemplate")
+            key=lambda each: (each.is_detail, each.kind != Fix.SCALE_UP, each.kind not in _TEMPLATE_KINDS)
         )
     shown = filter(None, (_commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
     return replace(
@@ -67,7 +68,7 @@ def with_remedies(
 
 
 def _remedies_ignoring_bound_pods(
-    case: Case, known_kinds: Collection[str], late: Callable[[], bool]
+    case: Case, known_kinds: Collection[RemedyKind], late: Callable[[], bool]
 ) -> list[Remedy]:
     """Return extra remedies for a new job, found as if the fork had not yet created any of its Pods."""
     if not case.job.bound:

@@ -232,7 +232,7 @@ def test_unmodelled_features_and_never_admitted_jobs_are_reported():
     (always,) = unmodelled_queue_features(load_of([queue("a", 8)], jobs))
     assert "waitForPodsReady" in always
     assert unmodelled_queue_features(load) == ["admission checks (they pass at once)", always]
-    assert inadmissible_job_reasons(load) == {
+    assert {job: reason.text for job, reason in inadmissible_job_reasons(load).items()} == {
         1: "ClusterQueue a can give a job at most 10 nvidia.com/gpu of flavor any",
         2: "ClusterQueue b has stopPolicy Hold",
         3: "ClusterQueue c does not exist",

@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from ganger.domain.findings.finding import Fix, Outlook
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.why.answer.headline import headline_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -93,8 +93,8 @@ def check_outlook(busy, own, answer):
     assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
     assert (headline_of(answer).state == "cannot start") != waits
     assert answer.findings[0].summary.startswith("it waits") == waits
-    assert len(remedies_of(answer, Fix.WAIT_FOR_JOBS)) == waits
-    assert not waits or answer.would_help[0].kind == Fix.WAIT_FOR_JOBS
+    assert len(remedies_of(answer, "waitForJobs")) == waits
+    assert not waits or answer.would_help[0].kind == "waitForJobs"
 
 
 def promised_pods(own, remedy):
@@ -107,7 +107,7 @@ def promised_pods(own, remedy):
 
 def check_queue_position(busy, own, answer):
     """A wait counts the jobs ahead that would take its room, and gives a place or a time only if certain."""
-    for wait in remedies_of(answer, Fix.WAIT_FOR_JOBS):
+    for wait in remedies_of(answer, "waitForJobs"):
         ahead, sums = jobs_ahead(busy, own), sums_after(busy, wait)
         ((least, number),) = re.findall(r"behind (at least )?(\d+) job", answer.findings[0].summary) or [
             ("", 0)
@@ -130,8 +130,8 @@ def check_queue_position(busy, own, answer):
 
 def check_blocking_jobs(busy, own, answer):
     """The jobs to wait for or to delete are enough, and each of them is needed."""
-    for remedy in remedies_of(answer, Fix.WAIT_FOR_JOBS, "delete"):
-        if remedy.kind == Fix.WAIT_FOR_JOBS:
+    for remedy in remedies_of(answer, "waitForJobs", "delete"):
+        if remedy.kind == "waitForJobs":
             ending = running_jobs(busy) - {own.job.subject}
             assert set(remedy.subjects) <= ending
             assert remedy.subjects or BusySums(busy).fits(own) or not BusySums(busy, ending).fits(own)
@@ -176,11 +176,11 @@ def check_rivals(busy, own, answer):
 
     A wait for one Pod does not warn of later jobs that request no less.
     """
-    for remedy in remedies_of(answer, Fix.WAIT_FOR_JOBS, "addNodes", "delete"):
+    for remedy in remedies_of(answer, "waitForJobs", "addNodes", "delete"):
         if remedy.proved and not remedy.rivals:
             sums, part = sums_after(busy, remedy), promised_part(own, remedy)
             rivals = [each for each in sums.waiting if each != own]
-            if remedy.kind == Fix.WAIT_FOR_JOBS and own.job.pods - len(own.nodes) == 1:
+            if remedy.kind == "waitForJobs" and own.job.pods - len(own.nodes) == 1:
                 ahead = jobs_ahead(busy, own)
                 # A larger job that is left out here still blocks its strict queue.
                 blocked = {e.job.name for e in sums.after_kueue(sums.waiting) if sums.is_gated(e)}
@@ -189,7 +189,7 @@ def check_rivals(busy, own, answer):
                 rivals = [e for e in rivals if e.job.name not in blocked]
             assert (sums.is_gated(own) and part != own) or not sums.can_lose_room(part, rivals), remedy.change
     for remedy in answer.would_help:
-        if remedy.rivals and remedy.kind != Fix.WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
+        if remedy.rivals and remedy.kind != "waitForJobs" and (remedy.evicts or remedy.kind == "delete"):
             assert remedy.level == 2
 
 

@@ -7,6 +7,7 @@ from rich.text import Text
 from ganger.cli.console import COLUMN_GAP, PIPE, Screen
 from ganger.cli.text.lines import TextLines, truncate_line
 from ganger.cli.text.tables import add_listing_table
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
@@ -40,7 +41,7 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         for row, each in zip(rows, jobs.items, strict=True):
             cause = each.findings[0]
             words = cause.text if len(cause.text) <= cause_width else cause.details
-            is_quote = cause.said is not None and words.startswith(f"{cause.said.by} says: ")
+            is_quote = cause.code == Code.SCHEDULING_REPORTED
             row.append(words if is_quote and screen.is_pipe else truncate_line(words, cause_width))
         page.add_blank_line()
         add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")

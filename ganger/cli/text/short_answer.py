@@ -203,7 +203,7 @@ def add_remedies(
     shown: list[HelpfulChange] = []
     for remedy in every if is_whole else [each for each in every if each.level == 1][:_MAX_REMEDIES]:
         # A command that deletes running work is not given in passing.
-        is_drastic = shown and remedy.loses and remedy.kind == Fix.DELETE and not is_whole
+        is_drastic = shown and remedy.loses and remedy.kind == Fix.DELETE.json_name and not is_whole
         lines = list(remedy_lines(replace(remedy, commands=()) if is_drastic else remedy, width))
         left = (
             page.scale_line_count(MAX_ANSWER_LINES)

@@ -2,6 +2,7 @@
 
 from bisect import bisect_right
 from collections.abc import Iterator
+from typing import NamedTuple
 
 import msgspec
 
@@ -26,6 +27,14 @@ _STOP_MESSAGES = {
     "namespaceNotSelected": "the namespaceSelector of {kind} {name} does not select the job's namespace",
     "cycle": "the cohorts form a cycle: {value}",
 }
+
+
+class InadmissibleReason(NamedTuple):
+    """Why a job can get no quota. `about` has the kind and key of the object that decides."""
+
+    text: str
+    about: tuple[str, str]
+    is_uncovered_resource: bool = False
 
 
 def unmodelled_queue_features(load: Load) -> list[str]:
@@ -62,7 +71,7 @@ def _unmodelled_settings(objects: QuotaObjects) -> Iterator[str]:
             yield "the topology of flavors (the scheduler places the Pods)"
 
 
-def inadmissible_job_reasons(load: Load) -> dict[int, str]:
+def inadmissible_job_reasons(load: Load) -> dict[int, InadmissibleReason]:
     """Return why each job would get no quota even if nothing else ran, by its index in `load.jobs`.
 
     Reasons refer to the latest queue configuration. Running jobs are skipped. Empty if there are no queues.
@@ -70,7 +79,7 @@ def inadmissible_job_reasons(load: Load) -> dict[int, str]:
     jobs, reasons = QueuedJobs(load), {}
     times = [at for at, _ in jobs.versions]
     drafts = [QuotaDraft(QuotaTree(objects), None) for _, objects in jobs.versions]
-    reason_cache: dict[bytes, str | None] = {}
+    reason_cache: dict[bytes, InadmissibleReason | None] = {}
     for number, job in enumerate(load.jobs if load.queues else ()):
         if job.workload is not None and not job.is_already_running:
             workload, first = jobs.workload_of(job, number), max(bisect_right(times, job.created_us) - 1, 0)
@@ -83,17 +92,23 @@ def inadmissible_job_reasons(load: Load) -> dict[int, str]:
     return reasons
 
 
-def _find_inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
+def _find_inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> InadmissibleReason | None:
     queue, stops = cluster_queue_and_blockers(draft.tree, workload)
     if queue is None or stops:
-        return _STOP_MESSAGES[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
+        stop = stops[0]
+        text = _STOP_MESSAGES[stop.cause].format(**msgspec.structs.asdict(stop))
+        return InadmissibleReason(text, (stop.kind, stop.name))
     if (bid := compute_flavors_and_victims(draft, workload, queue)).succeeds:
         return None
+    about = ("ClusterQueue", queue.name)
     if bid.choice.uncovered:
-        return f"ClusterQueue {queue.name} has no quota for {', '.join(bid.choice.uncovered)}"
+        text = f"ClusterQueue {queue.name} has no quota for {', '.join(bid.choice.uncovered)}"
+        return InadmissibleReason(text, about, is_uncovered_resource=True)
     for each in (one for grade in reversed(bid.choice.grades) for one in grade.resources):
         if each.request > each.most:
             flavor, resource = each.pair
             most = format_amount(resource, each.most)
-            return f"ClusterQueue {queue.name} can give a job at most {most} {resource} of flavor {flavor}"
-    return f"no flavor of ClusterQueue {queue.name} suits the job's node selector, tolerations or topology"
+            text = f"ClusterQueue {queue.name} can give a job at most {most} {resource} of flavor {flavor}"
+            return InadmissibleReason(text, about)
+    text = f"no flavor of ClusterQueue {queue.name} suits the job's node selector, tolerations or topology"
+    return InadmissibleReason(text, about)

@@ -27,7 +27,7 @@ from ganger.plan.load import CannotPlan, KueueChange, Load
 from ganger.plan.queues.configuration import KueueConfiguration
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue_rules import cross_field_faults, schema_faults
-from ganger.plan.queues.limits import inadmissible_job_reasons
+from ganger.plan.queues.limits import InadmissibleReason, inadmissible_job_reasons
 from ganger.plan.queues.objects import cluster_queue_and_blockers, quota_objects_over_time
 
 _READERS: Final = {
@@ -121,15 +121,14 @@ class _QueueFile:
                         rule += "if another file has it, give the folder of both"
                         raise self.document_error(document, str(faults.not_found(field, name, rule)))
 
-    def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
+    def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, InadmissibleReason]) -> None:
         """Raise CannotPlan for the first job that can never be admitted, citing the file and line."""
         for number, reason in hopeless.items():
             others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
-            problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason}"
-            if "has no quota for" in reason:
+            problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason.text}"
+            if reason.is_uncovered_resource:
                 problem += "; add a quota, or a Configuration with resources.excludeResourcePrefixes"
-            keys = ((kind, key) for kind, key in self.objects if f"{kind} {key} " in f"{reason} ")
-            raise CannotPlan(f"{self.location_of(next(keys, ('', '')))}: {problem}")
+            raise CannotPlan(f"{self.location_of(reason.about)}: {problem}")
 
     def location_of(self, key: tuple[str, str], field: str = "") -> str:
         """Return file and line of the object with this kind and key, or else of the first document."""
@@ -321,7 +320,7 @@ def _queue_set_warnings(load: Load, recorded: Load) -> Iterator[str]:
     hopeless = inadmissible_job_reasons(load)
     for reason, count in Counter(hopeless.values()).items():
         job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
-        yield f"{count_noun(count, 'job')} can never start, such as {job}: {reason}"
+        yield f"{count_noun(count, 'job')} can never start, such as {job}: {reason.text}"
     yield from nodeless_flavor_notes(load)
     if load is recorded:
         return

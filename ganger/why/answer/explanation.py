@@ -27,6 +27,7 @@ from ganger.domain.describing.figures import (
     VerdictKind,
 )
 from ganger.domain.findings.finding import Loss, Outlook
+from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownWarning
 from ganger.domain.kube.version_rules import ClusterVersion, Evidence
 
@@ -82,12 +83,18 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     """Says that other jobs can take the capacity or the quota first. Empty if none can."""
     then_waits: bool = False
     """Whether the job, which cannot start now, only has to wait for running jobs after the change."""
+    open_ended: bool | UnsetType = UNSET
+    """True for a wait that may outlast its `subjects`, since other jobs can come first. Else left out."""
     for_job: int | UnsetType = UNSET
     """How many new nodes the job itself needs. Left out if the change adds no node."""
     free_by: str | UnsetType = UNSET
     """When the jobs to wait for reach their time limits, in RFC 3339. Left out if that may not help."""
     level: int = 1
     """The level of detail from which the text shows the change: 1 or 2."""
+
+    @property
+    def is_wait_for_jobs(self) -> bool:
+        return self.kind == Fix.WAIT_FOR_JOBS.json_name
 
     @property
     def is_not_enough(self) -> bool:

@@ -43,14 +43,14 @@ class FoldedGroup(NamedTuple):
         parts = [f"needs {needed_members_text(node)}", f"has {node.created}"]
         if node.ready is not UNSET and node.ready < node.created:
             parts.append(f"{node.ready} with a quorum")
-        if self.blocks and node.reason.endswith("scheduling gates"):
-            parts.append(f"{node.reason.split()[0]} with scheduling gates")
+        if self.blocks and node.gated is not UNSET:
+            parts.append(f"{node.gated} with scheduling gates")
         if node.scheduled:
             parts.append(f"{node.scheduled} {'on nodes' if node.ready is UNSET else 'started'}")
         only_started_fit = node.ready is not UNSET and 0 < node.scheduled == node.placeable
         if node.placeable is not None and (node.placeable or _has_quorum(node)) and not only_started_fit:
             fit = f"{node.placeable} {by_count(node.placeable, 'fits', 'fit')}"
-            parts.append("not tried" if node.reason == "not tried" else fit)
+            parts.append("not tried" if node.skipped is True else fit)
         return ", ".join(parts)
 
     def with_descendants(self) -> "Iterator[FoldedGroup]":

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage, Topic
+from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
@@ -186,7 +186,7 @@ def describe_remedy_test_result(change: HelpfulChange) -> str:
     result = "tested alone" if change.caveat else "tested"
     if not change.proved:
         result = "tested; then it waits" if change.then_waits else "not tested"
-    if change.kind == Fix.WAIT_FOR_JOBS and (result != "tested" or change.change.startswith("wait: ")):
+    if change.is_wait_for_jobs and (result != "tested" or change.open_ended is True):
         result = ""
     return "; ".join(filter(None, (result, change.others)))
 
@@ -194,10 +194,10 @@ def describe_remedy_test_result(change: HelpfulChange) -> str:
 def rival_jobs_caveat(changes: Iterable[HelpfulChange]) -> str:
     """Return the warning that other waiting jobs may take the room that a remedy frees; empty if none."""
     warned = [each for each in changes if each.caveat]
-    first = next((each for each in warned if each.kind != Fix.WAIT_FOR_JOBS), None)
+    first = next((each for each in warned if not each.is_wait_for_jobs), None)
     if first is None or not first.proved:
         return "" if first is None else first.caveat
-    is_said = any(each.kind == Fix.WAIT_FOR_JOBS for each in warned)
+    is_said = any(each.is_wait_for_jobs for each in warned)
     return f"tested alone: {'as if no other job waited' if is_said else first.caveat}"
 
 

@@ -29,7 +29,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
     return HelpfulChange(
         change=audience.render(remedy.phrase),
         proved=remedy.proved,
-        kind=str(remedy.kind),
+        kind=remedy.kind.json_name,
         subjects=tuple(filter(audience.sees, remedy.subjects)),
         before=remedy.before,
         after=remedy.after,
@@ -42,6 +42,7 @@ def _render_remedy(remedy: Remedy, audience: Audience) -> HelpfulChange:
         rivals=tuple(map(audience.mask_subject, remedy.rivals[:MAX_LISTED_JOBS])),
         caveat=audience.render(remedy.caveat),
         then_waits=remedy.then_waits,
+        open_ended=remedy.is_open_ended or UNSET,
         for_job=remedy.for_job or UNSET,
         free_by=UNSET if remedy.free_by is None else rfc3339(remedy.free_by),
         level=2 if remedy.is_detail else 1,

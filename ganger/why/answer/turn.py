@@ -47,11 +47,12 @@ def with_turn(case: Case, main: Finding) -> Finding:
     # Kueue can prefer the job of a queue that need not borrow.
     has_rivals_in_other_queues = queue is not None and rivals - {each.subject for each in competitors.behind}
     if ahead:
-        wait = replace(wait, phrase=_wait_behind_phrase(ahead, contested, is_strict=is_strict))
+        phrase = _wait_behind_phrase(ahead, contested, is_strict=is_strict)
+        wait = replace(wait, phrase=phrase, is_open_ended=True)
     elif rivals and (gets_room_in_pieces or has_rivals_in_other_queues):
         later = join_first_few((Ref.parse(each),) for each in wait.rivals)
         phrase = ("wait: running jobs must end, and ", *later, f" can pass it for the same {contested}")
-        wait = replace(wait, phrase=phrase)
+        wait = replace(wait, phrase=phrase, is_open_ended=True)
     else:
         wait = _with_time_or_rivals(case, wait)
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit, Manifest
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
@@ -23,6 +24,8 @@ class _DroppableRule(NamedTuple):
     name: str
     has: Callable[[PodShape], bool]
     drop: Callable[[Manifest], object]
+    kind: RemedyKind = Fix.DROP_CONSTRAINT
+    condition: str = ""
 
 
 def search_constraint_to_drop(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
@@ -70,12 +73,14 @@ def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
     for rule in (_node_selector_rule(context.imposed), *_RULES):
         pods = [pod for pod in context.waiting_pods if rule.has(pod.spec.shape)]
         if pods:
-            words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
-            kind = Fix.DROP_PLACEMENT if "node" in rule.name else Fix.DROP_CONSTRAINT
-            candidate = remedy_naming_pods(
-                Remedy(kind=kind, phrase=(words,), edits=edits, before=rule.name), pods
+            remedy = Remedy(
+                kind=rule.kind,
+                phrase=(f"remove the {rule.name} from",),
+                edits=(context.recreate_pods_edit(pods, rule.drop),),
+                before=rule.name,
+                condition=rule.condition,
             )
-            yield candidate, (context.recreate_pods_edit(pods, leave_unchanged),)
+            yield remedy_naming_pods(remedy, pods), (context.recreate_pods_edit(pods, leave_unchanged),)
 
 
 def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _DroppableRule:
@@ -87,7 +92,11 @@ def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _DroppableRule:
             pod["spec"]["nodeSelector"] = kept
 
     return _DroppableRule(
-        "nodeSelector", lambda shape: any(each not in imposed for each in shape.node_selector), drop
+        "nodeSelector",
+        lambda shape: any(each not in imposed for each in shape.node_selector),
+        drop,
+        kind=Fix.DROP_PLACEMENT,
+        condition="other nodes will do",
     )
 
 
@@ -122,6 +131,7 @@ _RULES = (
         "required node affinity",
         lambda shape: shape.required is not None,
         _required_affinity_dropper("nodeAffinity"),
+        kind=Fix.DROP_PLACEMENT,
     ),
     _DroppableRule(
         "topology spread constraints that say DoNotSchedule",

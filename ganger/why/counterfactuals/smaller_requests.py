@@ -11,7 +11,7 @@ from functools import partial
 
 from ganger.domain.creation.containers import containers_of, declared_requests_or_limits, to_base_units
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.finding import Fix, LoweredRequest, Remedy
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.resources import (
     CPU,
@@ -110,6 +110,7 @@ def _lower_request_remedy(
         ),
         before=f"{to_quantity(resource, largest)} {resource}",
         after=f"{to_quantity(resource, ceiling)} {resource}",
+        lowered=LoweredRequest(resource, largest, ceiling),
     )
     return remedy_naming_pods(remedy, pods)
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.remedy_kinds import FEWER_RULES_KINDS
 
 T = TypeVar("T", bound=Hashable)
 
@@ -129,7 +130,7 @@ class Prover:
 
     def _test_candidate(self, candidate: Remedy) -> Remedy | None:
         result = self._run_trial(candidate.edits)
-        is_moved = candidate.kind in (Fix.TOLERATE, Fix.DROP_PLACEMENT, Fix.LABEL_NODES)
+        is_moved = candidate.kind in (Fix.TOLERATE, *FEWER_RULES_KINDS, Fix.LABEL_NODES)
         misplaces = candidate.misplaces or (is_moved and result.wastes_gpus)
         return replace(candidate, evicts=result.evicted, misplaces=misplaces) if result.started else None
 

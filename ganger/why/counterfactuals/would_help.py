@@ -7,7 +7,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.remedy_kinds import Harm
+from ganger.domain.findings.remedy_kinds import Harm, RemedyKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -163,7 +163,7 @@ def _run_searches_in_order(
         yield from () if only else _search_ungating(context, fork)
         return
     not_helpful: list[tuple[Finder, Remedy]] = []
-    kinds: set[str] = set()
+    kinds: set[RemedyKind] = set()
     for find in only or _SINGLE_CHANGES:
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH_CHANGES:
             return

@@ -2,6 +2,7 @@
 
 from collections import Counter
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import Placement, TreeNode, VerdictKind
@@ -104,6 +105,12 @@ def _build_tree_node(
     verdict = group_verdict(question, group, entity, ended)
     finding = None if findings is None else findings.groups.get(group.subject)
     tried = finding if entity is not None and entity.gate is None else None
+    gated_pods = 0
+    if verdict is VerdictKind.GATED and group.kind == POD_GROUP:
+        gated_pods = len(question.state.members_of(group.key).gated)
+    is_skipped = False
+    if tried is not None and findings is not None and verdict is not VerdictKind.SCHEDULED:
+        is_skipped = _was_skipped(findings, tried)
     return TreeNode(
         group=group.subject,
         verdict=verdict,
@@ -118,8 +125,18 @@ def _build_tree_node(
         topology_key=group.topology_key,
         domain=None if finding is None else finding.domain,
         refused_domains=0 if tried is None or tried.status not in REFUSED_STATUSES else len(tried.placements),
+        gated=gated_pods or UNSET,
+        skipped=is_skipped or UNSET,
         children=children,
     )
+
+
+def _was_skipped(findings: FindingsByGroup, group: GroupFinding) -> bool:
+    """Return True if the attempt refused a group above before it came to the members of `group`."""
+    if group.status not in REFUSED_STATUSES or group.placed:
+        return False
+    has_untried_members = group.remaining > 0 or group.scheduled < group.minimum
+    return has_untried_members and findings.refusing_ancestor(group) is not None
 
 
 def _count_fitting_members(findings: FindingsByGroup, found: GroupFinding) -> int | None:
@@ -167,7 +184,7 @@ def _describe_group_finding(findings: FindingsByGroup, tried: GroupFinding) -> s
         name = above.group.rpartition("/")[2]
         if tried.placed:
             return f"fits, but {name} does not"
-        return "not tried" if tried.remaining or tried.scheduled < tried.minimum else _HAS_MINIMUM_TEXT
+        return "not tried" if _was_skipped(findings, tried) else _HAS_MINIMUM_TEXT
     if tried.placements:
         return summarize_domains(tried)
     if tried.status == "Error":

@@ -89,7 +89,7 @@ def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
     deletions = [each.deletion for each in stalled if each.deletion]
     if deletions and len(deletions) == len(stalled):
         yield Remedy(
-            kind=Fix.DELETE if any(each.kind == "delete" for each in deletions) else Fix.DELETE_OBJECT,
+            kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
             phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions)),
             edits=tuple(edit for each in deletions for edit in each.edits),
             subjects=tuple(subject for each in deletions for subject in each.subjects),

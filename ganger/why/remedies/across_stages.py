@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy, Stage
-from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.why.case.case import Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.counterfactuals.cordons import search_node_repairs, search_nodes_to_uncordon
@@ -34,7 +34,7 @@ def quota_and_nodes_remedy(case: Case, findings: Sequence[Finding], budget: Sear
 
 def _raise_quota_remedies_at(stage: Stage, findings: Sequence[Finding]) -> list[Remedy]:
     proposed = (each for finding in findings if finding.stage is stage for each in finding.remedies)
-    return [each for each in proposed if each.kind == "raiseQuota" and each.edits and not each.evicts]
+    return [each for each in proposed if each.kind == Fix.RAISE_QUOTA and each.edits and not each.evicts]
 
 
 def _complete_remedy_with_nodes(

@@ -15,6 +15,7 @@ from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
@@ -50,7 +51,7 @@ def to_job_remedy(case: Case, plan: PlannedJob, change: Remedy) -> Remedy | None
         return None
     distinct = {each.phrase: each for each in parts if each is not None}  # unlike Pods can have one template
     whole = replace(combine_remedies(*distinct.values()), evicts=change.evicts)
-    if any(each.kind == "resubmit" for each in distinct.values()):
+    if any(each.kind == Fix.RESUBMIT for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
     is_one_by_one = plan.gang is not None or (len(plan.pods) > 1 and not case.job.needs_room_for_all)
     return with_victims_clause(case, whole, are_examples=is_one_by_one)
@@ -101,16 +102,16 @@ class _RemedyTranslator:
         if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
             return of_job
         if (
-            change.kind == Fix.LOWER_MINIMUM
+            change.kind in FEWER_MEMBERS_KINDS
             and (in_label := lower_minimum_at_source_remedy(self._case, change)) is not None
         ):
             return in_label
-        if change.kind == Fix.LOWER_MINIMUM and not can_lower_group_minimum(self._case, change.subjects[0]):
+        if change.kind in FEWER_MEMBERS_KINDS and not can_lower_group_minimum(self._case, change.subjects[0]):
             fewer = fewer_pods_remedy(self._case, by=int(change.before or 0) - int(change.after or 0))
             return fewer or lower_job_minimum_remedy(self._case, change)
         if self._edits_uncreated_object(change):
             return None
-        if change.kind == "delete" and (
+        if change.kind == Fix.DELETE and (
             self._top is not None or any(map(self._has_controller, change.subjects))
         ):
             return self._delete_jobs_remedy(change)
@@ -190,7 +191,7 @@ class _RemedyTranslator:
         if top is not None and not any(self._is_native_gang("/".join(each)) for each in groups):
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
             if of_job := template_edits(top, [role.path for role in roles], rewrite):
-                if change.kind == "dropConstraint" and not self._changes_template(roles, of_pods[0].rewrite):
+                if change.kind in FEWER_RULES_KINDS and not self._changes_template(roles, of_pods[0].rewrite):
                     how = f" again, if its Pods have their {change.before} from an earlier template"
                     if any(role.domains for role in roles):
                         how = " again, without the annotation exclusive-topology"
@@ -201,7 +202,7 @@ class _RemedyTranslator:
         note = ""
         if ref.kind != POD_GROUP and not all(role.path for role in roles):  # no manifest has these values
             what = f"{name} Pods".lstrip()
-            if change.kind == "lowerRequest":
+            if change.kind == Fix.LOWER_REQUEST:
                 note = "; that is the Pod's request, with what its operator adds"
         step = follow_up_step_clause(self._case, is_template=True)
         beside: Phrase = ()
@@ -259,7 +260,7 @@ def _edited_object_keys(edit: Edit) -> Iterator[str]:
 
 def _retarget_to_job_or_workload(case: Case, change: Remedy) -> Remedy | None:
     """Move a change of a Job's PodGroup to the Job or its Workload; None for any other change."""
-    if change.kind not in (Fix.LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
+    if change.kind not in (Fix.LOWER_MINIMUM, *FEWER_RULES_KINDS) or change.pods or not change.subjects:
         return None
     if (source := _job_or_workload_of_group(case, change.subjects[0])) is None:
         return None

@@ -22,7 +22,7 @@ from ganger.domain.findings.finding import (
 )
 from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.remedy_kinds import Harm
+from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
@@ -51,7 +51,7 @@ _NOT_FIXED_BY_ROOM: Final = (
 
 _OF_AUTOSCALER: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 _QUEUE_KINDS: Final = ("ClusterQueue", "Queue", "ResourceQuota")
-_ADDING_KINDS: Final = frozenset(("raiseQuota", "addNodes"))
+_ADDING_KINDS: Final = frozenset((Fix.RAISE_QUOTA, Fix.ADD_NODES))
 
 
 class RemedyResults(NamedTuple):
@@ -227,7 +227,7 @@ class _RemedyTests:
         """Yield the remedies with their side effects and competing jobs, even if the budget is spent."""
         case = self._case
         for remedy in remedies:
-            with self._skip_search_on_failure(f"the effects of {remedy.kind}"):
+            with self._skip_search_on_failure(f"the effects of {remedy.kind.json_name}"):
                 if (
                     _drops_unmodelled_request(case, remedy)
                     or (found := with_side_effects(case, remedy)) is None
@@ -248,14 +248,15 @@ class _RemedyTests:
 
     def _condition_for(self, remedy: Remedy) -> Phrase:
         """Return what must be true of the job for `remedy` to be right, and only its owner knows."""
-        has_fewer_gpus = remedy.kind == Fix.LOWER_REQUEST and is_gpu((remedy.after or "").partition(" ")[2])
-        if (remedy.kind == Fix.LOWER_MINIMUM or has_fewer_gpus) and self._needs_repair:
+        if remedy.condition:
+            return (f", if {remedy.condition}",)
+        has_fewer_gpus = remedy.lowered is not None and is_gpu(remedy.lowered.resource)
+        is_smaller = remedy.kind in FEWER_MEMBERS_KINDS or has_fewer_gpus
+        if is_smaller and self._needs_repair:
             return (f", if it can run with {remedy.after}",)
-        if remedy.kind is Fix.DROP_PLACEMENT and remedy.before == "nodeSelector":
-            return (", if other nodes will do",)
-        return (
-            (", if it may use these nodes",) if remedy.kind is Fix.TOLERATE and not self._needs_repair else ()
-        )
+        if remedy.kind == Fix.TOLERATE and not self._needs_repair:
+            return (", if it may use these nodes",)
+        return ()
 
     def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == Fix.WAIT_FOR_RETRY):
@@ -296,7 +297,8 @@ class _RemedyTests:
                 else:
                     yield verify_against_other_stages(case, self._findings, remedy)
         found = {each.kind: each for each in (*now.changes, *repairs.changes)}
-        others = [None if Fix.LOWER_MINIMUM in found else shrink_to_bound_pods_remedy(case, search.plan)]
+        has_smaller_job = any(kind in found for kind in FEWER_MEMBERS_KINDS)
+        others = [None if has_smaller_job else shrink_to_bound_pods_remedy(case, search.plan)]
         if self._needs_repair and Fix.DELETE in found:
             with self._skip_search_on_failure("moving a service"):
                 others.append(move_services_remedy(case, base, found[Fix.DELETE], self._budget))
@@ -339,7 +341,7 @@ def _lacks_quota_or_nodes(finding: Finding) -> bool:
 
 def _is_sufficient_capacity_remedy(remedy: Remedy) -> bool:
     """Return True if the remedy only adds quota or nodes, evicts no Pod, and has failed no test."""
-    is_harmless = _ADDING_KINDS.issuperset(remedy.kind.split("+")) and not remedy.evicts
+    is_harmless = _ADDING_KINDS.issuperset(remedy.kind.single_kinds) and not remedy.evicts
     return is_harmless and bool(remedy.edits) and not remedy.leaves_job_blocked
 
 
@@ -355,7 +357,7 @@ def _without_useless_remedies(finding: Finding) -> Finding:
 def _without_added_nodes(finding: Finding) -> Finding:
     """Drop the advice to add nodes by hand, where an autoscaler provides them."""
     return replace(
-        finding, remedies=tuple(one for one in finding.remedies if Fix.ADD_NODES not in one.kind.split("+"))
+        finding, remedies=tuple(one for one in finding.remedies if not one.kind.includes(Fix.ADD_NODES))
     )
 
 
@@ -382,7 +384,7 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
 
     That is a part of a GPU in an annotation, or a resource that no node lists, which an extender may serve.
     """
-    if remedy.kind not in ("changeScheduler", "dropRequest") or case.state.observed is None:
+    if remedy.kind not in (Fix.CHANGE_SCHEDULER, Fix.DROP_REQUEST) or case.state.observed is None:
         return False
     from ganger.domain.workloads.gang_systems.registry import ADAPTERS
     from ganger.why.case.planned_pods import plan_job_with_all_pods
@@ -390,7 +392,7 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     plan, state = plan_job_with_all_pods(case), case.state
     pods = {pod.spec: pod for pod in (*case.job.pending, *plan.pods)}.values()
     pods_of_others = [pod for pod in pods if pod.spec.scheduler not in (DEFAULT_SCHEDULER, *state.schedules)]
-    if remedy.kind == "dropRequest":
+    if remedy.kind == Fix.DROP_REQUEST:
         return bool(pods_of_others)
     annotations = {name for system in ADAPTERS for name in system.requests_in}
     return any(
@@ -409,7 +411,7 @@ def _adapt_to_volcano_or_kai(case: Case, remedy: Remedy) -> Remedy | None:
     Both preempt only within a Queue, and compare the priorities of PodGroups, which their Pods need not have.
     KAI spares jobs that are not preemptible. Source: `actions/preempt` of both.
     """
-    unit, state, raises = case.unit, case.state, "raisePriority" in remedy.kind.split("+")
+    unit, state, raises = case.unit, case.state, remedy.kind.includes(Fix.RAISE_PRIORITY)
     if (
         not (raises or remedy.evicts)
         or unit is None

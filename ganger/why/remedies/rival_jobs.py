@@ -328,7 +328,7 @@ def _with_nodes_for_jobs_ahead(
 ) -> Remedy:
     """Add to an "add nodes" remedy how many would also serve the jobs ahead, if below the cluster size."""
     state, cluster_size = plan.trial.state, len(case.state.node_records)
-    if remedy.kind != "addNodes" or remedy.for_job is None or len(remedy.subjects) > 1:
+    if remedy.kind != Fix.ADD_NODES or remedy.for_job is None or len(remedy.subjects) > 1:
         return remedy
     if any(each.entity and _has_claims_or_affinity(plan, each.entity) for each in ahead):
         return remedy  # no count covers what they keep from a node

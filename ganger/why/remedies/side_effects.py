@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
 from ganger.domain.workloads.jobs.owners import owning_job_of
@@ -32,7 +33,7 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     removes a deleted Pod at once.
     """
     ended = _pods_ended_by(case, remedy)
-    is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
+    is_forced = remedy.kind.includes(Fix.DELETE)  # else it waits until they end by themselves
     if any(pod.deletion for pod in ended):
         if is_forced and any(
             all(pod.deletion for pod in pods) for pods in _pods_by_job(case, ended).values()

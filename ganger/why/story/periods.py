@@ -75,30 +75,38 @@ def summarize_periods(life: ObjectLife, runs: Sequence[EventRun], periods: Seque
         return "waits" if last.waits else "runs" if last.runs else "neither waits nor runs"
     was_bound = any(each.stage == ON_NODE for run in runs for each in run.pod_changes)
     starts = starts or (was_bound and not (partly or last.waits))
-    text = _describe_wait_and_run(waited, ran, starts, is_running=last.runs, is_waiting=last.waits)
+    text = _describe_wait_and_run(
+        waited, ran, starts, is_running=last.runs, is_waiting=last.waits, is_seen_late=late >= _SEEN_LATE_US
+    )
     if partly >= max(SECOND, (waited + ran) // 10):
         text += f"; for {format_two_units(partly)}, only some of its Pods had nodes"
     if late >= _SEEN_LATE_US:
-        text = text.removeprefix("started at once, and ")
         return f"{text}; the log lacks its first {format_two_units(late)}"
     return text
 
 
-def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
+def _describe_wait_and_run(
+    waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool, is_seen_late: bool
+) -> str:
     wait, run = format_two_units(waited), format_two_units(ran)
     if not starts:
         if is_waiting:
             return f"has waited at least {wait}" if waited >= SECOND else "waits"
         return f"waited {wait}, and never started" if waited >= SECOND else "never started"
-    first = f"waited {wait}" if waited >= SECOND else "started at once"
+    if waited >= SECOND:
+        first = f"waited {wait}, and "
+    elif is_seen_late:
+        first = ""  # it may have waited before the log began
+    else:
+        first = "started at once, and "
     if is_running and ran < SECOND:
-        return f"{first}, and runs"
+        return f"{first}runs"
     run = f"at least {run}" if is_running else run
     length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
     if is_waiting:
         in_all = f"; it has waited at least {wait} in all" if waited >= SECOND else ""
         return f"ran {length}, and waits again{in_all}"
-    return f"{first}, and {'has run' if is_running else 'ran'} {length}"
+    return f"{first}{'has run' if is_running else 'ran'} {length}"
 
 
 def _counter_deltas_over_time(

@@ -62,7 +62,7 @@ def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
 def test_pod_or_child_of_deadlocked_job_gets_deadlock_as_main_cause(part):
     found = remedied_findings(saved("ray-head-no-room"), part)
     assert (found[0].code, found[0].remedies[0].proved) == ("scheduling.deadlock", True)
-    assert "repairOtherJob" not in {each.kind for finding in found for each in finding.remedies}
+    assert "repairOtherJob" not in {each.kind.json_name for finding in found for each in finding.remedies}
 
 
 def node_with(amount, **labels):
@@ -286,7 +286,7 @@ def test_template_remedy_ranks_before_limit_range_remedy():
     main = remedied_findings(
         [NODE, ELSE, bounds, job(spec_of({"cpu": "4"}, {"cpu": "4"}))], "Job/team/train"
     )[0]
-    assert [each.kind for each in main.remedies] == ["changeTemplate", "changeLimitRange"]
+    assert [each.kind.json_name for each in main.remedies] == ["changeTemplate", "changeLimitRange"]
 
 
 def test_quota_remedy_rounds_new_limit_up():
@@ -302,4 +302,4 @@ def test_volcano_pod_group_without_job_gets_add_nodes_remedy():
         "PodGroup", "train", api="scheduling.volcano.sh/v1beta1", spec=gang, status={"phase": "Pending"}
     )
     found = remedied_findings([node_with("1"), group], "PodGroup/team/train")
-    assert "addNodes" in {each.kind for finding in found for each in finding.remedies}
+    assert "addNodes" in {each.kind.json_name for finding in found for each in finding.remedies}

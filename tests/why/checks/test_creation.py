@@ -295,7 +295,7 @@ def test_terminating_namespace_blocks_pod_creation(found):
 
 def test_pod_count_quota_gets_remedy_to_delete_pods_of_another_job(found):
     [finding] = found(*half_created()[:-1], quota({"count/pods": "4"}, {"count/pods": "4"}))
-    assert (finding.remedies[-1].kind, text(finding.remedies[-1].phrase)) == (
+    assert (finding.remedies[-1].kind.json_name, text(finding.remedies[-1].phrase)) == (
         "delete",
         "remove the Pods of Job eval",
     )

@@ -62,7 +62,7 @@ def test_add_nodes_remedy_starts_job_or_a_rival_when_ganger_schedules(number, po
         (nodes,) = (
             each
             for each in findings_with_remedies(case, SearchBudget(2000)).remedies
-            if each.kind == "addNodes"
+            if each.kind.json_name == "addNodes"
         )
         has_started = starts_after(live.cluster, live.clock, ref.kind, ref.key, nodes)
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)

@@ -477,7 +477,7 @@ def test_change_is_not_offered_if_recreating_pods_alone_would_help(store: Store,
             ]
         ),
     )
-    offered_kinds = [proved.kind for proved in offered(live, GANG).changes]
+    offered_kinds = [proved.kind.json_name for proved in offered(live, GANG).changes]
     assert "reorder" in offered_kinds
     assert change not in offered_kinds
 
@@ -501,7 +501,7 @@ def test_no_remedy_for_node_or_for_pod_that_runs_or_will_start(
 def test_raise_priority_remedy_lists_pods_it_would_evict(store: Store) -> None:
     live = a_cluster(store, in_batches([node("n1", gpu=8), pod("notebook", gpu=8)], [pod("a", gpu=8)]))
     raised = offered(live, "Pod/default/a").changes[-1]
-    assert (raised.kind, raised.evicts) == ("raisePriority", ("default/notebook",))
+    assert (raised.kind.json_name, raised.evicts) == ("raisePriority", ("default/notebook",))
 
 
 def test_remedies_are_offered_although_blocking_pod_will_end_later(store: Store) -> None:

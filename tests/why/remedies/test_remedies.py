@@ -255,6 +255,15 @@ def test_remedies_are_ordered_by_harm():
     assert ranked(ordered[::-1]) == ordered
 
 
+def test_kinds_differ_even_if_they_share_a_json_name():
+    kinds = [each for each in vars(Fix).values() if isinstance(each, RemedyKind)]
+    assert len(set(kinds)) == len(kinds)
+    both = RemedyKind.combined([Fix.TOLERATE_FOR_ALL, Fix.ADD_NODES])
+    assert both.json_name == "tolerate+addNodes"
+    assert both.includes(Fix.TOLERATE_FOR_ALL)
+    assert not both.includes(Fix.TOLERATE)
+
+
 def test_kind_of_a_plugin_ranks_by_its_own_harm():
     ordered = [
         remedy(Fix.ADD_NODES),
@@ -267,7 +276,9 @@ def test_kind_of_a_plugin_ranks_by_its_own_harm():
 def test_default_answer_hides_futile_and_inferior_remedies():
     def shown(*remedies, **options):
         return [
-            each.kind for each in ranked(remedies, "scheduling.resources", **options) if not each.is_detail
+            each.kind.json_name
+            for each in ranked(remedies, "scheduling.resources", **options)
+            if not each.is_detail
         ]
 
     nodes, smaller, rival = remedy(Fix.ADD_NODES), remedy(Fix.LOWER_REQUEST), ("Job/a/rival",)

@@ -47,7 +47,7 @@ def trial_after(store, *batches):
 def offered(trial, **options):
     found = changes_on(trial, *WANTED, SearchBudget(), **options)
     assert not found.is_incomplete
-    return {each.kind: each for each in found.changes}
+    return {each.kind.json_name: each for each in found.changes}
 
 
 def helps(trial, edits):
@@ -199,4 +199,4 @@ def test_label_gang_gets_priority_remedy_when_ganger_schedules(store):
         world.run()
     trial = Trial(world.cluster, copy_state(world.state), world.clock.now())
     found = changes_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
-    assert {each.kind for each in found} == {"addNodes", "delete", "raisePriority"}
+    assert {each.kind.json_name for each in found} == {"addNodes", "delete", "raisePriority"}

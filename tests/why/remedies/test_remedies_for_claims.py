@@ -186,4 +186,4 @@ def test_a_recreated_pod_needs_its_device_also_if_its_template_was_not_read(
     dump = added(*(each for kind in read for each in live.cluster.list_objects(kind)))
     with observed(tmp_path, dump, listed=True) as cluster:
         found = help_for(cluster, cluster.state, *GANG, now=cluster.state.at, budget=SearchBudget())
-    assert [proved.kind for proved in found.changes] == ["addNodes", "lowerMinimum"]
+    assert [proved.kind.json_name for proved in found.changes] == ["addNodes", "lowerMinimum"]

@@ -65,6 +65,6 @@ def test_no_remedy_is_blamed_for_victims_of_another_preemptor(tmp_path):
             cluster.state.observed.scheduler_change_events(("ganger",), evicts_others=False)
         )
         changes = changes_on(trial, "Pod", "default/own", SearchBudget(200)).changes
-    evicts = {each.kind: each.evicts for each in changes}
+    evicts = {each.kind.json_name: each.evicts for each in changes}
     assert evicts["delete"] == ()
     assert not any("default/far" in each for each in evicts.values())

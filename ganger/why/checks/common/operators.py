@@ -58,7 +58,7 @@ def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
         if installation is None
         else _diagnose_installed_operator(case, operator, installation)
     )
-    kept = (each for each in finding.remedies if not (remedies and each.kind == "checkController"))
+    kept = (each for each in finding.remedies if not (remedies and each.kind == Fix.CHECK_CONTROLLER))
     return replace(finding, clauses=(*finding.clauses, *clauses), remedies=(*kept, *remedies))
 
 
