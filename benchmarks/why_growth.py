@@ -27,10 +27,12 @@ def measure() -> list[Row]:
     no_search, search = _median_cpu([(*why, "--deadline", "0"), why])
     jobs = _growth(different_jobs, "job/wait-0", 100, 1_000)
     gang = _growth(one_gang, "podgroup/gang", 200, 2_000)
+    huge_gang = _growth(one_gang, "podgroup/gang", 1_000, 10_000)
     return [
         Row("P130", "`why` where nothing helps", "`--deadline 0`", search / no_search, THE_COST),
         Row("P131", "`why`, 1,000 waiting Jobs that differ in memory", "100 Jobs", jobs, THE_COST),
         Row("P132", "`why` for a gang of 2,000 Pods on 250 full nodes", "200 Pods", gang, THE_COST),
+        Row("P136", "`why` for a gang of 10,000 Pods on full nodes", "1,000 Pods", huge_gang, THE_COST),
         Row("P133", "`whatif -f` with 500 Jobs that fit", "250 Jobs", _whatif_growth(64), THE_COST),
         Row("P134", "`whatif -f` with 500 Jobs that wait", "250 Jobs", _whatif_growth(0), THE_COST),
         Row("P135", "`whatif -f` with 400 Jobs and a ResourceQuota", "no quota", _quota_cost(), THE_COST),

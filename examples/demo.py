@@ -1,5 +1,5 @@
 """The demo: a real GPU cluster's trace through an embedded store, and what can be asked afterwards; then
-trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines.
+trees of groups in the racks of a real network. All of it fits in 80 lines.
 
 Exits with 0 only if every step held: all gangs started, the one that waited longest is explained as
 of its first rejection, the chain is unbroken, and of the two trees the one that has to started and the
@@ -40,7 +40,8 @@ def main() -> int:
     pace = f"{SPEEDUP} times as fast as recorded, in virtual time"
     print(f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), {pace}.", flush=True)
     summary = simulate_trace()
-    print(f"Gangs: {summary.gangs_started} started of {summary.gangs}.")
+    jobs = f"{summary.jobs} jobs: {summary.jobs - summary.gangs} single Pods and {summary.gangs} gangs"
+    print(f"{jobs}. {summary.gangs_started} of the gangs started.")
     if summary.longest is None or summary.first_rejection is None or summary.gangs_started < summary.gangs:
         print("error: a gang never started, or no gang had to wait", file=sys.stderr)
         return 1
@@ -55,6 +56,7 @@ def main() -> int:
         ),
         ("What happened to it then, and is the event log intact?", HELD, ("history", kind, name, "--story")),
         ("", HELD, ("log", "verify")),
+        ("Where did the GPUs and the waiting go?", HELD, ("report", "--by", "size")),
     )
     if not _ask(steps, ["--store", STORE]) or not _racks():
         return 1
@@ -64,9 +66,7 @@ def main() -> int:
         f"  .venv/bin/ganger --store {STORE} serve --read-only"
         f"  # open http://127.0.0.1:8470/ui?at={at_first}, when the wait began"
     )
-    report = ("report", "--by", "size")
-    question = "Where did the GPUs and the waiting go?"
-    return 0 if _ask([(question, HELD, report)], ["--store", STORE]) else 1
+    return 0
 
 
 def _ask(steps: Sequence[tuple[str, int, Sequence[str]]], where: Sequence[str]) -> bool:

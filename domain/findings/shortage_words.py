@@ -88,6 +88,8 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     part, *others = row.parts
     if not part.name or (others and (row.is_whole_job or part.role_size)):
         return (f"it {verb}",)
+    if others and shortage.topology and (group := shortage.topology[-1].group.group):
+        return (group, f" {verb}")
     if others:
         return (f"{_part_names(row.parts)} {plural_verb}",)
     if part.role_size:

@@ -50,8 +50,8 @@ def format_duration_ceil(microseconds: int) -> str:
 
 
 def format_seconds(seconds: float) -> str:
-    """Format `seconds` as kubectl writes an age, after rounding to whole seconds."""
-    return format_duration(round(seconds) * SECOND)
+    """Format a wait of a report or a plan as a story does, after rounding to whole seconds."""
+    return format_two_units(round(seconds) * SECOND)
 
 
 def format_age(since: str | None, now: int) -> str:

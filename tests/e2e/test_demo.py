@@ -37,12 +37,14 @@ def ganger(folder: Path, store: str, *arguments: str) -> str:
 def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: Path) -> None:
     done = run(tmp_path, "-m", "examples.demo")
     words = " ".join(done.stdout.split())
-    assert "230 started of 230" in done.stdout
+    assert "319 jobs: 89 single Pods and 230 gangs. 230 of the gangs started." in done.stdout
     assert re.search(r"minCount \(\d+\) cannot be satisfied: \d+ scheduled, \d+ remaining", words)
-    assert "it waits its turn, behind 3 jobs" in words
+    assert "waits its turn, behind 3 jobs" in words
     assert "Would help wait: PodGroup kalos-187, PodGroup kalos-190, PodGroup kalos-191 are ahead" in words
     assert "add 96 nodes" in words
-    assert "Because CompositePodGroup wide-0 needs room for 9 Pods in one rack" in words
+    assert "cannot start: CompositePodGroup wide-0 needs 9 nodes with 8 nvidia.com/gpu in one rack" in words
+    assert "pretrain" not in words.partition("why compositepodgroup/wide")[2]
+    assert set(re.findall(r"\b9d\w*", words)) == {"9d19h"}
     assert "Would help add a node to each of 2 racks" in words
     assert re.search(r"0/160 nodes are available: .*160 Insufficient nvidia\.com/gpu", words)
     assert "verified" in done.stdout
@@ -52,8 +54,8 @@ def test_demo_prints_expected_output_and_its_redacted_export_replays(tmp_path: P
     assert "CompositePodGroup default/wide" in second
     assert "All checks passed" in done.stdout
     assert 1 + len((done.stdout + done.stderr).splitlines()) <= 80  # make says first that it sets up .venv
-    last_command, *report = done.stdout.rpartition("\n$ ")[2].splitlines()
-    assert last_command == "ganger --store demo.db report --by size"
+    assert done.stdout.splitlines()[-3].endswith("Try next:")
+    report = done.stdout.partition("$ ganger --store demo.db report --by size")[2].splitlines()
     assert "GPU-hours (61%)" in words  # as the simulation counts it
     assert ["total", "319"] in [line.split()[:2] for line in report]
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)

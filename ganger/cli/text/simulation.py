@@ -1,7 +1,7 @@
 """The result of a simulated trace as text."""
 
 from ganger.cli.console import align_columns
-from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.ages import format_duration, format_two_units
 from ganger.simulate.simulate import SimulationSummary
 
 
@@ -18,8 +18,8 @@ def summary_lines(summary: SimulationSummary) -> list[str]:
             "none started"
             if waits is None
             else (
-                f"p50 {format_duration(waits.p50_us)}, "
-                f"p95 {format_duration(waits.p95_us)}, max {format_duration(waits.max_us)}"
+                f"p50 {format_two_units(waits.p50_us)}, "
+                f"p95 {format_two_units(waits.p95_us)}, max {format_two_units(waits.max_us)}"
             ),
         ),
         ("Longest-waiting gang:", summary.longest or "none"),

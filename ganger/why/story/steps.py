@@ -18,6 +18,7 @@ from typing import Final, NamedTuple, Protocol
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import refs_in
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.history.read_object_changes import LifecycleChange
@@ -117,7 +118,12 @@ def final_event(runs: Sequence[EventRun], deletion: StoredEvent | None) -> Store
 
 
 def key_of_cause(cause: Finding) -> Hashable:
-    """Return what two waits with the same cause have in common. In a tree, that includes the group."""
+    """Return what two waits with the same cause have in common. In a tree, that includes the group.
+
+    Resources come free together as jobs end, so a wait for room goes on whichever of them is scarcest.
+    """
+    if cause.shortage is not None and cause.is_contention:
+        return cause.stage, Horizon.NOW
     groups = (each for each in refs_in([cause.summary]) if each.kind in SCHEDULED_KINDS)
     return cause.code, cause.resource, *groups
 
