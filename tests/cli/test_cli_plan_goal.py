@@ -63,7 +63,7 @@ def test_speedup_is_not_mistaken_for_a_deviation_from_recorded_waits(plan):
 def test_plan_reports_jobs_on_other_node_types_that_miss_the_goal(plan):
     result = plan([H100, H100, A100, A100])
     assert result.code == 1
-    assert "Jobs that cannot use this kind of node miss the goal: their p95 wait is 100s." in result.out
+    assert "Jobs that cannot use this kind of node miss the goal: their p95 wait is 1m40s." in result.out
     assert "The jobs that can use it need 2 nodes." in result.out
 
 

@@ -60,7 +60,7 @@ def test_report_totals_and_summary_match_hand_computed_example():
             "From 1970-01-01T00:00:00Z to 1970-01-01T10:00:00Z, "
             "jobs had 72.0 of the cluster's 88.0 GPU-hours (82%)."
         ),
-        "4 jobs were created, of which 2 have not started; the mean wait was 150m, and the longest 4h.",
+        "4 jobs were created, of which 2 have not started; the mean wait was 2h30m, and the longest 4h.",
         "Jobs spent 50% of the waits in a queue, 30% in scheduling, and 20% in startup.",
         (
             "8.00 GPU-hours were idle while jobs waited, 14.0 were allocated to jobs that had "

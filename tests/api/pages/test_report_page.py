@@ -76,7 +76,7 @@ def busy(api: Api) -> Api:
 
 def test_report_page_shows_the_same_numbers_as_its_json_link(busy: Api) -> None:
     page = _page(busy, "/ui/report?since=-150m")
-    assert "a 20.0 0 0 0 - - - - - - - b 0 25 25 0 120m 120m 120m 120m 0s 120m 0s total 20.0 25" in page.text
+    assert "a 20.0 0 0 0 - - - - - - - b 0 25 25 0 2h 2h 2h 2h 0s 2h 0s total 20.0 25" in page.text
     report = busy.get(next(each for each in page.links if each.startswith("/ganger")))
     assert [(each["name"], each["gpuHours"], each["jobs"]) for each in report["groups"]] == [
         ("a", 20, 0),
