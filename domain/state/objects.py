@@ -473,9 +473,12 @@ def with_key(keys: Keys, key: str) -> Keys:
 
 
 def without_key(keys: Keys, key: str) -> Keys:
-    """Remove `key` from `keys`, in place except for NO_PODS, and return the result."""
+    """Remove `key` from `keys`, and return the result, which the caller must use from then on."""
     if isinstance(keys, dict):
         keys.pop(key, None)
+    if keys and len(keys) % 1024 == 0:
+        # To find its first key, a dict steps over each removed key. That is quadratic while a gang is bound.
+        return dict.fromkeys(keys)
     return keys or NO_PODS
 
 
