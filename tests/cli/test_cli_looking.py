@@ -14,6 +14,7 @@ from ganger.testing.manifests import node
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.commands.serving import serving
+from support.commands.ui_process import client_of, running_ui, stop
 from support.paths import REPO
 from support.running.api_world import GANGER_V1, NODES
 
@@ -66,6 +67,20 @@ def test_server_of_each_recipe_leaves_the_head_hash_unchanged(ganger, folder, in
         assert server.client.post(NODES, json=node("new")).status_code == 403
         assert server.get(f"{GANGER_V1}/log/head")["hash"] == head_hash_of(incident)
         assert server.stop() == 0
+    assert head_hash_of(incident) in ganger.out("log", "head")
+    assert (folder / "incident.jsonl").read_bytes() == incident.read_bytes()
+
+
+@pytest.mark.slow(one_in=9)
+@pytest.mark.parametrize(("flag", "file"), [("-f", "incident.jsonl"), ("--store", "ganger.db")])
+def test_ui_leaves_the_head_hash_unchanged(ganger, folder, incident, flag, file):
+    words = ("--no-browser", flag, str(folder / file))
+    with running_ui(folder, *words) as process, client_of(process) as client:
+        for page in ("/ui", "/ui/decisions"):
+            assert client.get(page).status_code == 200
+        assert client.post(NODES, json=node("new")).status_code == 403
+        assert client.get(f"{GANGER_V1}/log/head").json()["hash"] == head_hash_of(incident)
+        assert stop(process) == 0
     assert head_hash_of(incident) in ganger.out("log", "head")
     assert (folder / "incident.jsonl").read_bytes() == incident.read_bytes()
 
