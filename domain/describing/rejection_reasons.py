@@ -21,6 +21,9 @@ GANG_REJECTED: Final = UNSCHEDULABLE
 
 NO_REASON: Final = "no reason given"
 
+VAGUE_REASONS: Final = ((GANG_REJECTED,), (NO_REASON,))
+"""The results of `message_reasons` that name no cause."""
+
 _SELECTORS_AND_TAINTS: Final = (
     *(plugin.reason for plugin in NODE_FILTERS),
     "node(s) didn't satisfy plugin(s) [NodeAffinity]",
@@ -53,8 +56,10 @@ _REASON_BY_PATTERN: Final = {
 }
 """The fixed texts for messages that vary from Pod to Pod. The first match counts."""
 
-_DETAILS: Final = re.compile(r""", (?:got|task)\b.*|(?<=claim) "[^"]*"|^0/\d+ nodes are available:?$""")
-"""Names and numbers that would keep equal reasons apart."""
+_DETAILS: Final = re.compile(
+    r""", (?:got|task)\b.*|(?<=claim) "[^"]*"|^0/\d+ nodes are available:?$|^PodSchedulingErrors: """
+)
+"""Prefixes, names and numbers that would keep equal reasons apart."""
 
 _REASON_SEPARATOR: Final = re.compile(r", (?=\d+ )")
 _SENTENCE_END: Final = re.compile(r"\.+(?:\s|$)")

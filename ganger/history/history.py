@@ -14,6 +14,7 @@ from msgspec import UNSET
 from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.describing.changed_fields import describe_changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
+from ganger.domain.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
@@ -36,7 +37,7 @@ from ganger.domain.log.events import (
     VerdictObserved,
 )
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_between
 from ganger.store.chain import StoredEvent
@@ -45,6 +46,9 @@ from ganger.worker.cluster import Cluster
 
 _CATCH_UP_US = 2 * SECOND
 """An object that comes so soon after a gap may have been created in it."""
+
+MAX_PAUSE_US = 5 * SECOND
+"""The longest pause between the verdicts of one attempt. kube-scheduler's longest backoff is 10 seconds."""
 
 NODE_ASSIGNMENT_TYPES = (PodBound.__name__, PodAssumed.__name__)
 """The events by which a Pod gets its node, in the batch of an attempt."""
@@ -121,7 +125,7 @@ def to_history_entries(
     """Convert stored log events to the history entries of one object.
 
     Repeats of the same verdict by another scheduler are dropped. The callback `event_at` reads the event at a
-    log position; `cluster` is used to look up preemptors.
+    log position; `cluster` is used to look up preemptors, and the reasons of a gang's members.
     """
     findings: dict[int, GroupAttempted] = {}
     pods: dict[str, msgspec.Raw] = {}
@@ -146,7 +150,34 @@ def to_history_entries(
             if last_verdicts.get(about) == words:
                 continue
             last_verdicts[about] = words
+            if cluster is not None and verdict.subject == subject:
+                entry = _build_entry(stored, subject, event_at, findings, pods)
+                suffix = _member_reason_suffix(cluster.log, stored, verdict)
+                yield msgspec.structs.replace(entry, summary=entry.summary + suffix)
+                continue
         yield _build_entry(stored, subject, event_at, findings, pods)
+
+
+def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictObserved) -> str:
+    """Return " (Pod a: Insufficient cpu)" if a verdict says only that the gang was rejected; else "".
+
+    The reasons are those of the nearest verdict on a member that names a cause, within one pause.
+    """
+    if verdict.status != "False" or message_reasons(verdict.message) != (GANG_REJECTED,):
+        return ""
+    gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
+    earlier = log.history(gang, until=stored.position, newest_first=True)
+    later = log.history(gang, after=stored.position)
+    for near in heapq.merge(earlier, later, key=lambda event: abs(event.at - stored.at)):
+        if abs(near.at - stored.at) > MAX_PAUSE_US:
+            break
+        other = EVENT_READER.decode_event(near.type, near.line).payload
+        if not isinstance(other, VerdictObserved) or other.condition != POD_SCHEDULED:
+            continue
+        reasons = message_reasons(other.message)
+        if other.reason == "Unschedulable" and reasons not in VAGUE_REASONS:
+            return f" (Pod {other.subject.rpartition('/')[2]}: {', '.join(reasons)})"
+    return ""
 
 
 def stored_events_of(

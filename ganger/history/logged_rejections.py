@@ -18,26 +18,17 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.describing.rejection_reasons import (
-    GANG_REJECTED,
-    NO_REASON,
-    attempt_reasons,
-    message_reasons,
-)
-from ganger.domain.kube.times import SECOND
+from ganger.domain.describing.rejection_reasons import VAGUE_REASONS, attempt_reasons, message_reasons
 from ganger.domain.log.events import GroupAttempted, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.workloads.reporters.kai import is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
-from ganger.history.history import decode_attempt, require_attempt_payload
+from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 
-MAX_PAUSE_US: Final = 5 * SECOND
-"""The longest pause within a round. It is below the 10 seconds of kube-scheduler's longest backoff."""
-
 _VERDICT: Final = VerdictObserved.__name__
-_VAGUE_REASONS: Final = ((GANG_REJECTED,), (NO_REASON,))
 
 _FIRST_STEP: Final = 2_000
 _LARGEST_STEP: Final = 64_000
@@ -143,15 +134,15 @@ class RejectionReader:
         """Yield the rejections in a range. `events` has all verdicts of their gangs in that range."""
         refusals_by_gang: defaultdict[str, list[_Refusal]] = defaultdict(list)
         for refusal in _decode_refusals(events):
-            if refusal.gang.startswith("Pod/"):
-                yield _to_rejection([refusal], refusal)
-            else:
-                refusals_by_gang[refusal.gang].append(refusal)
+            refusals_by_gang[refusal.gang].append(refusal)
         if not refusals_by_gang:
             return
         preceding = self._log.get(after)
         following = self._log.get(last + 1)
-        for refusals in refusals_by_gang.values():
+        for gang, refusals in refusals_by_gang.items():
+            if gang.startswith("Pod/"):
+                yield from self._from_single_pod(refusals, preceding)
+                continue
             earlier = list(self._refusals_beyond(refusals[0], preceding))
             later = self._refusals_beyond(refusals[-1], following)
             for one_round in _split_into_rounds(chain(reversed(earlier), refusals, later)):
@@ -161,9 +152,22 @@ class RejectionReader:
                     if after < rejection.position <= last and not self._awaits_admission(rejection):
                         yield rejection
 
+    def _from_single_pod(
+        self, refusals: Sequence[_Refusal], preceding: StoredEvent | None
+    ) -> Iterator[LoggedRejection]:
+        """Yield the rejections of a Pod without a group. `preceding` is the last event before the range."""
+        first = refusals[0]
+        previous = None
+        if first.verdict.attempts and preceding is not None and preceding.at == first.at:
+            previous = next(self._refusals_beyond(first, preceding), None)
+        for refusal in refusals:
+            if not _only_counts(refusal, previous):
+                yield _to_rejection([refusal], refusal)
+            previous = refusal
+
     def _awaits_admission(self, rejection: LoggedRejection) -> bool:
         """Return True for a gang that its queue holds back. Volcano calls it unschedulable, with no cause."""
-        if rejection.reasons not in _VAGUE_REASONS:
+        if rejection.reasons not in VAGUE_REASONS:
             return False
         gang = rejection.gang
         if gang not in self._admissions_by_gang:
@@ -215,11 +219,18 @@ def _decode_refusals(events: Iterable[StoredEvent]) -> Iterator[_Refusal]:
     """Yield the verdicts that reject. Those on admission, eviction or a gate come from no attempt."""
     for stored, verdict in _decode_verdicts(events):
         is_unscheduled = verdict.status == "False" and verdict.condition.endswith("Scheduled")
-        if is_unscheduled and verdict.reason != "SchedulingGated":
+        if is_unscheduled and not _is_gated(verdict):
             gang = verdict.subject if verdict.group is None else f"PodGroup/{verdict.group}"
             yield _Refusal(
                 stored.position, stored.at, gang, verdict, _cached_message_reasons(verdict.message)
             )
+
+
+def _is_gated(verdict: VerdictObserved) -> bool:
+    """Return True for a scheduling gate or KAI's Queue. On a Pod, KAI puts its reason before the message."""
+    if verdict.reason == "SchedulingGated":
+        return True
+    return is_gated_by_queue(verdict.reason) or is_gated_by_queue(verdict.message.partition(":")[0])
 
 
 def _decode_verdicts(events: Iterable[StoredEvent]) -> Iterator[tuple[StoredEvent, VerdictObserved]]:
@@ -230,12 +241,21 @@ def _decode_verdicts(events: Iterable[StoredEvent]) -> Iterator[tuple[StoredEven
             yield stored, verdict
 
 
+def _only_counts(refusal: _Refusal, previous: _Refusal | None) -> bool:
+    """Return True for an Event that was read together with the condition whose repeats it counts."""
+    if previous is None or previous.at != refusal.at:
+        return False
+    return refusal.verdict.attempts > 0 and refusal.reasons == previous.reasons
+
+
 def _split_into_rounds(refusals: Iterable[_Refusal]) -> Iterator[list[_Refusal]]:
     """Split the refusals of one gang, of which there is at least one."""
     by_subject: dict[str, _Refusal] = {}
     deadline = 0
     for refusal in refusals:
         subject = refusal.verdict.subject
+        if _only_counts(refusal, by_subject.get(subject)):
+            continue
         if by_subject and (refusal.at > deadline or subject in by_subject):
             yield list(by_subject.values())
             by_subject = {}
@@ -250,7 +270,7 @@ def _merge_round(refusals: Sequence[_Refusal]) -> Iterator[LoggedRejection]:
     Most members say only that their gang was rejected, and the group sums up its members. These verdicts
     belong to the first rejection.
     """
-    specific = [each for each in refusals if each.reasons not in _VAGUE_REASONS]
+    specific = [each for each in refusals if each.reasons not in VAGUE_REASONS]
     of_pods = [each for each in specific if each.verdict.group is not None]
     examples: dict[tuple[str, ...], _Refusal] = {}
     for refusal in of_pods or specific or refusals[:1]:

@@ -16,6 +16,7 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.gaps import gap_notes
 from ganger.history.lives import descendant_group_events, find_root_composites
@@ -29,6 +30,10 @@ GROUPINGS: Final = ("reason", "namespace", "gang")
 WAITING_NOTE: Final = (
     "A gang that is gated or waits for quota has no rejection, and a scheduler may not repeat an old "
     "rejection. For all jobs that waited at a time, run `ganger why -A --at TIME`."
+)
+SNAPSHOT_NOTE: Final = (
+    "This source has only the last rejection of each gang, with the time at which the cluster was read. "
+    "To keep all rejections, run `ganger record`."
 )
 PARTIAL_NOTE: Final = "These are only the rejections of the namespaces in which you may list Pods."
 
@@ -285,6 +290,8 @@ def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
 
 
 def _notes(cluster: Cluster, wanted: RejectionFilter, period: Period, *, is_empty: bool) -> Iterator[str]:
+    if is_snapshot_without_history(cluster.state):
+        yield SNAPSHOT_NOTE
     if period.after < cluster.log.position_before_start():
         yield f"Earlier rejections were pruned, or not exported: {_describe_log_start(cluster)}."
     head = cluster.log.head()

@@ -8,10 +8,12 @@ import pytest
 
 from ganger import open as open_cluster
 from support.objects.build import node, pod
-from support.paths import DATA
+from support.paths import DATA, REPO
 from support.running.advising import refused
 
 RECORDINGS = DATA / "recordings"
+SAVED_GANGS = DATA / "saved_clusters/gangs"
+EXAMPLES = REPO / "examples/clusters"
 NO_GPU = "Insufficient nvidia.com/gpu"
 
 
@@ -35,6 +37,50 @@ NO_GPU = "Insufficient nvidia.com/gpu"
 def test_counts_of_a_real_recording(ganger, recording, name, expected):
     result = ganger("rejections", name, "-f", f"{RECORDINGS}/{recording}.jsonl", "--by=reason", "-ojson")
     assert {each["name"]: each["rejections"] for each in json.loads(result.out)["items"]} == expected
+
+
+@pytest.mark.parametrize(
+    ("file", "expected"),
+    [
+        pytest.param(EXAMPLES / "native.json", [(NO_GPU,)], id="kube-scheduler"),
+        pytest.param(EXAMPLES / "scheduler-plugins.json", [(NO_GPU,)], id="coscheduling"),
+        pytest.param(
+            SAVED_GANGS / "kai-topology-missing.json.gz",
+            [("Requested topology dc1 does not exist",)],
+            id="KAI",
+        ),
+        pytest.param(SAVED_GANGS / "kai-dra-over-limit.json.gz", [], id="waits for KAI's quota"),
+    ],
+)
+def test_saved_cluster_has_only_the_last_rejection_of_a_gang(file, expected):
+    with open_cluster(file) as cluster:
+        page = cluster.rejections()
+    assert [each.reasons for each in page.items] == expected
+    assert "the time at which the cluster was read" in page.notes[0]
+
+
+def test_saved_event_adds_no_rejection_of_a_single_pod(tmp_path):
+    dump = json.loads((EXAMPLES / "native.json").read_text())
+    dump["items"] = [each for each in dump["items"] if each["kind"] != "PodGroup"]
+    for each in dump["items"]:
+        if each["kind"] == "Pod":
+            del each["spec"]["schedulingGroup"]
+    file = tmp_path / "dump.json"
+    file.write_text(json.dumps(dump))
+    with open_cluster(file) as cluster:
+        items = cluster.rejections().items
+        assert [each.gang for each in items] == [f"Pod/default/llm-{index}" for index in range(3)]
+        assert cluster.rejections(since=items[-1].position).items == items[-1:]
+
+
+@pytest.mark.parametrize("name", ["pg/llm", "pod/llm-0"])
+@pytest.mark.parametrize(
+    "file", [RECORDINGS / "gang-lacks-gpus.jsonl", EXAMPLES / "native.json"], ids=["record", "dump"]
+)
+def test_history_gives_the_reason_that_only_another_member_has(ganger, file, name):
+    rows = ganger("history", name, "-f", str(file)).out.splitlines()
+    (own_row,) = (row for row in rows if "default-scheduler says: Unschedulable" in row)
+    assert own_row.endswith(f"(Pod llm-2: {NO_GPU})")
 
 
 def test_tables_of_rejections_and_of_counts(ganger, golden):

@@ -1,5 +1,7 @@
 """`ganger rejections`."""
 
+import sys
+
 import click
 
 from ganger.cli import options
@@ -67,6 +69,7 @@ def command(
         print_text(render_rejections(answer, current_screen()))
     else:
         print_note("No rejections.")
+    sys.stdout.flush()  # the notes follow the table, also if both go to one file
     if only_namespace and not options.is_option_given("namespace"):
         print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
     if output == "json":
