@@ -109,9 +109,9 @@ def check_queue_position(busy, own, answer):
     """A wait counts the jobs ahead that would take its room, and gives a place or a time only if certain."""
     for wait in remedies_of(answer, "waitForJobs"):
         ahead, sums = jobs_ahead(busy, own), sums_after(busy, wait)
-        ((least, number),) = re.findall(r"behind (at least )?(\d+) job", answer.findings[0].summary) or [
-            ("", 0)
-        ]
+        ((least, number),) = re.findall(
+            r"behind (at least )?(\d+) job", answer.findings[0].standing or ""
+        ) or [("", 0)]
         if least:
             assert 0 < int(number) < len(ahead)
         elif number:
@@ -197,7 +197,7 @@ def check_job_list(busy, listed):
     """The list of all jobs does not tell a job to wait that cannot start."""
     assert len(listed) == len(busy.waiting)
     for each in listed:
-        if "waits its turn" in each.findings[0].summary:
+        if "waits its turn" in each.findings[0].summary_with_standing:
             assert can_start(busy, busy.progress[each.job.subject]), each.job.subject
 
 

@@ -61,7 +61,6 @@ CORRECTED: dict[tuple[str, str], set[str]] = {
     **{
         (release, f"--cluster default why podgroup train --level {level} --deadline 0 --at 15 -o json"): {
             ".outlook",
-            ".findings[].clauses",
             ".findings[].objects",
         }
         for release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650")
@@ -119,12 +118,16 @@ def breaking_changes(then, now, path=""):
     """The fields of `then` that `now` lacks or has another value in. Text with a space is wording.
 
     The items of a list that each have their own name are found by it. Remedies are advice: each must keep
-    its kind and its fields, but their values, their order and further remedies are free.
+    its kind and its fields, but their values, their order and further remedies are free. The number of
+    sentences in `clauses` is wording, too, unless none is left.
     """
     if path.endswith(".wouldHelp") and isinstance(then, list) and isinstance(now, list):
         for old in then:
             if not any(new["kind"] == old["kind"] and new.keys() >= old.keys() for new in now):
                 yield f"{path}: no remedy {old['kind']} has the fields {', '.join(old)}"
+    elif path.endswith(".clauses") and then and now and isinstance(now, list):
+        for clause in now:
+            yield from breaking_changes(then[0], clause, f"{path}[]")
     elif isinstance(then, dict) and isinstance(now, dict):
         for name, value in then.items():
             yield from (
@@ -152,6 +155,13 @@ def breaking_changes(then, now, path=""):
 )
 def test_compatibility_check_flags_lost_or_changed_fields_but_not_wording(now, expected):
     assert list(breaking_changes({"n": [1], "text": "old words"}, now)) == expected
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"), [(["new words", "more words"], 0), ([], 1), ([1], 1), ("a b", 1)]
+)
+def test_compatibility_check_allows_more_clauses_but_not_their_loss(now, expected):
+    assert len(list(breaking_changes({"clauses": ["old words"]}, {"clauses": now}))) == expected
 
 
 @pytest.mark.parametrize(

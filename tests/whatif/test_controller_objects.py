@@ -46,7 +46,8 @@ def test_submitted_gang_with_rack_constraint_starts_only_if_one_rack_fits(submit
 def test_why_applies_rack_constraint_to_future_pods_of_suspended_job():
     suspended = job(2, 8, own={"scheduling": IN_RACK, "suspend": True})
     told = answer(cluster_of(suspended), "Job/default/train")
-    assert any("racks fit" in clause for each in told.findings for clause in each.clauses)
+    need = "it needs 2 nodes with 8 nvidia.com/gpu in one rack"
+    assert any(need in clause for each in told.findings for clause in each.clauses)
 
 
 @pytest.mark.parametrize(("minimum", "starts"), [(2, True), (3, False)])
@@ -348,7 +349,10 @@ def test_the_pods_of_a_cron_job_count_once(submit):
     manifest = thing(
         "batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 9)["spec"]}}
     )
-    assert submit(cluster_of(), manifest)[0].cause == "its Pod does not fit, even if all other jobs end"
+    assert (
+        submit(cluster_of(), manifest)[0].cause
+        == "it requests 9 nvidia.com/gpu, and the largest node has only 8"
+    )
 
 
 def test_the_pods_of_a_changed_deployment_count_once(submit):
@@ -357,7 +361,7 @@ def test_the_pods_of_a_changed_deployment_count_once(submit):
     pods = [owned(thing("v1", "Pod", f"a-1-{n}", spec_of(1, nodeName="n0")), replica_set) for n in range(2)]
     assert (
         submit(cluster_of(old, replica_set, *pods), deployment(2, 9))[0].cause
-        == "its 2 Pods do not fit, even if all other jobs end"
+        == "it requests 9 nvidia.com/gpu per Pod, and the largest node has only 8"
     )
 
 

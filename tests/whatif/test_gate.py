@@ -232,7 +232,7 @@ OF_OWN_KIND = "rl30.yaml --from cluster.yaml --kinds"
         ("job-match-label-keys.yaml --from cluster.yaml", 0, "2 Pods Scheduled, on n1, n2"),
         ("torch-min-available.yaml --from cluster.yaml", 1, "add 2 nodes like n1"),
         ("preemptor.yaml --from cluster-138-budget.yaml", 0, "Pod/default/batch"),
-        ("podgroup-v1.yaml --from cluster.yaml", 1, "2 Pods in one rack"),
+        ("podgroup-v1.yaml --from cluster.yaml", 1, "2 nodes with 8 nvidia.com/gpu in one rack"),
         ("gpu-fraction.yaml --from cluster-kai-one-gpu.yaml", 2, "annotations[gpu-fraction] was not checked"),
         (f"{OF_OWN_KIND} rooted-replicas.yaml", 2, ".spec.pools.size of its JobKind finds no count"),
         (f"{OF_OWN_KIND} one-role-only.yaml", 2, "spec.pools[0].template, which no role"),

@@ -199,7 +199,11 @@ def test_train_job_takes_pod_counts_and_limits_from_runtime_and_overrides(its_ru
     [
         pytest.param([runtime()], train_job(2, 8), True, "", id="fits"),
         pytest.param(
-            [runtime()], train_job(2, 8, runtimePatches=ON_N0), False, "of its 2 Pods", id="patched"
+            [runtime()],
+            train_job(2, 8, runtimePatches=ON_N0),
+            False,
+            "it needs 2 nodes with kubernetes.io/hostname=n0, and there is only 1",
+            id="patched",
         ),
         pytest.param([runtime()], train_job(ref={"name": "troch"}), False, "troch does not exist", id="typo"),
         pytest.param([], train_job(), None, "not read", id="no runtime was read"),

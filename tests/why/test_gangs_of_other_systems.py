@@ -43,7 +43,8 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "2 Insufficient nvidia.com/gpu",
-        "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that",
+        "it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
+        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
         agrees=True,
     ),
     Moment(
@@ -70,7 +71,8 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Insufficient nvidia.com/gpu",
-        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
+        "it needs room for 2 Pods of 1 nvidia.com/gpu, and none fits; "
+        "both nodes with nvidia.com/gpu are in use; nvidia.com/gpu is used by PodGroup batch (4); "
         "it fits after evicting 2 Pods of lower priority",
         agrees=True,
     ),
@@ -80,7 +82,8 @@ MOMENTS = [
         "pod/train-workers-0-2-cjscn",
         REFUSED,
         "1 Insufficient nvidia.com/gpu",
-        "it requests 1 nvidia.com/gpu, the best node has 0 free",
+        "it needs a node with 1 nvidia.com/gpu free, none has that; "
+        "nvidia.com/gpu is used by JobSet train (2)",
         agrees=True,
     ),
     Moment(
@@ -107,7 +110,8 @@ MOMENTS = [
         "podgroup/train",
         REFUSED,
         "Resources were found for 2 pods while 3 are required",
-        "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that",
+        "it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
+        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
         agrees=True,
     ),
     Moment(
@@ -125,8 +129,9 @@ MOMENTS = [
         "podgroup/pg-sweep-3e4588db-3848-4b13-a06f-f0307bb9cfe1",
         PARTLY,
         "1 node(s) didn't have enough resources: GPUs",
-        "2 of its 3 Pods fit, sweep-8xmrz does not: it requests 1 nvidia.com/gpu, the best node has 0 free; "
-        "if its Pods need each other, all 3 must fit at once",
+        "its next Pod needs a node with 1 nvidia.com/gpu free, none has that; "
+        "nvidia.com/gpu is used by Job sweep (2); "
+        "if its Pods need each other, it cannot start: all 3 never fit at once",
         agrees=True,
     ),
     Moment(
@@ -135,8 +140,9 @@ MOMENTS = [
         "workload/job-train-97682",
         PARTLY,
         "1 Insufficient nvidia.com/gpu",
-        "2 of the 3 Pods it needs fit, train-2-f2vzz does not: it "
-        "requests 2 nvidia.com/gpu, the best node has 0 free; Kueue has admitted it",
+        "it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
+        "and its nodes have room for 2, even without other jobs; "
+        "its 3 Pods do not fit on the only node that it can use: n1; Kueue has admitted it",
         agrees=True,
     ),
     Moment(
@@ -154,8 +160,9 @@ MOMENTS = [
         "podgroup/job-train-16720",
         PARTLY,
         "Exceeded the PodsReady timeout",
-        "there is no room for it: 2 of the 3 Pods it needs fit, train-2-d95sd does not: it "
-        "requests 2 nvidia.com/gpu, the best node has 0 free",
+        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
+        "and its nodes have room for 2, even without other jobs; "
+        "its 3 Pods do not fit on the only node that it can use: n1",
         agrees=True,
     ),
     Moment(
@@ -164,8 +171,9 @@ MOMENTS = [
         "podgroup/job-train-16720",
         HELD,
         "exceeding the maximum number of re-queuing retries",
-        "there is no room for it: 2 of the 3 Pods it needs fit, member 3 does not: it requests 2 "
-        "nvidia.com/gpu, and no node has that much left for it",
+        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
+        "and its nodes have room for 2, even without other jobs; "
+        "its 3 Pods do not fit on the only node that it can use: n1",
         agrees=None,
     ),
     Moment(
@@ -201,7 +209,9 @@ MOMENTS = [
         "podgroup/job-batch-96345",
         HELD,
         "insufficient unused quota for nvidia.com/gpu",
-        "there is no room for it: it needs room for 3 Pods with 2 nvidia.com/gpu each, there is room for 1",
+        "there is no room for it: it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
+        "and its nodes have room for 1; both nodes that it selects are in use; "
+        "nvidia.com/gpu is used by Job urgent (6)",
         agrees=None,
     ),
     Moment(
@@ -210,8 +220,9 @@ MOMENTS = [
         "podgroup/serve-0-69b46c47bf",
         REFUSED,
         "overused nvidia.com/gpu",
-        "2 of the 3 Pods it needs fit, serve-0-2 does not: it requests 1 nvidia.com/gpu, "
-        "and no node has that much left for it",
+        "it needs room for 3 Pods of 1 nvidia.com/gpu, "
+        "and its nodes have room for 2, even without other jobs; "
+        "its 3 Pods do not fit on the only node that it can use: n1",
         agrees=True,
     ),
     Moment(
@@ -238,7 +249,8 @@ MOMENTS = [
         "pod/train-worker-0",
         REFUSED,
         "Origin reason is train-worker-2: 0/2 nodes are unavailable: 2 Insufficient nvidia.com/gpu",
-        "it needs 3 nodes with 2 nvidia.com/gpu free, 2 have that",
+        "it needs 3 nodes with 2 nvidia.com/gpu, and there are only 2; "
+        "each of its 3 Pods requests 2 nvidia.com/gpu, and needs a node of its own",
         agrees=True,
     ),
     Moment(
@@ -256,7 +268,8 @@ MOMENTS = [
         "podgroup/train-79315bb2-7ddb-41e8-bfcd-605a395afd7d",
         HELD,
         "overused nvidia.com/gpu",
-        "there is no room for it: it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that",
+        "there is no room for it: it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2; "
+        "each of its 3 Pods requests 1 nvidia.com/gpu, and needs a node of its own",
         agrees=True,
     ),
     Moment(
@@ -293,7 +306,8 @@ MOMENTS = [
         "podgroup/urgent",
         PREEMPTING,
         "2 Pipelined, 2 minAvailable",
-        "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
+        "it needs room for 2 Pods of 1 nvidia.com/gpu, and none fits; "
+        "both nodes with nvidia.com/gpu are in use; nvidia.com/gpu is used by Job batch (4); "
         "it fits after evicting 2 Pods of lower priority",
         agrees=True,
     ),

@@ -55,20 +55,22 @@ def test_finding_of_queued_job_names_jobs_ahead_and_resource_users():
     no_rivals = *job("elsewhere", 8, 1, nodeSelector={"pool": "other"}), *job("huge", 65, 1)
     told = answer([NODE, *running, *ahead, *no_rivals, *job("train", 8, 2), *job("younger", 8, 4)], TRAIN)
     found = told.findings[0]
-    assert found.summary == "it waits its turn, behind 2 jobs; its Pod does not fit"
+    assert found.standing == "waits its turn, behind 2 jobs"
+    assert found.summary == "it needs a node with 8 cpu free, none has that"
     assert default_advice(told)[0] == "wait: Job urgent, Job older are ahead of it, and need the same nodes"
     assert re.fullmatch(r"cpu is used by Job large \(48.*\), Job small \(16.*\)", found.clauses[1])
 
 
 def test_job_is_queued_ahead_of_older_job_with_lower_priority():
     running, train = job("large", 64, nodeName="n", priority=9), job("train", 8, 2, priority=5)
-    assert headline(*running, *job("low", 8, 1), *train).summary.startswith("it waits its turn; ")
+    assert headline(*running, *job("low", 8, 1), *train).standing == "waits its turn"
 
 
 def test_job_behind_never_ending_pods_cannot_start_and_gets_node_advice():
     answered = ask_why(server(64), *job("train", 8, 2))
     assert headline_of(answered).line == (
-        "Job team/train cannot start: its Pod does not fit, even after all jobs that can end have ended"
+        "Job team/train cannot start: it needs a node with 8 cpu free, "
+        "and none will have that, even after running jobs end"
     )
     assert default_advice(answered)[0] == "add a node like n (tested)"
 
@@ -89,7 +91,7 @@ def test_job_is_waiting_behind_ray_job_but_stuck_behind_ray_cluster(kind, ends):
 def test_oversized_request_is_lowered_to_node_size_not_to_free_capacity():
     answered = ask_why(*job("large", 24, nodeName="n"), *job("train", 80, 2))
     assert headline_of(answered).line.endswith(
-        "cannot start: its Pod does not fit, even if all other jobs end"
+        "cannot start: it requests 80 cpu, and the largest node has only 64"
     )
     then = "(tested; then it waits)"
     assert default_advice(answered) == [

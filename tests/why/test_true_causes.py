@@ -32,11 +32,11 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
     assert told.cause is not None
     assert told.cause.kind is CauseKind.RESOURCES
     assert told.cause.text.split("; ") == [
-        "it needs 3 nodes with 8 nvidia.com/gpu free, 1 has that",
+        "it needs 3 nodes with 8 nvidia.com/gpu, and can use only 2 of the 4",
+        "each of its 3 Pods requests 8 nvidia.com/gpu, and needs a node of its own",
         "cordoned is cordoned",
-        "shared has 7 of 8 nvidia.com/gpu free, Pod default/notebook uses 1",
         "silent is not ready (its kubelet does not answer)",
-        "broken has only 7 nvidia.com/gpu",
+        "broken, small have at most 7 nvidia.com/gpu allocatable",
     ]
     assert told.cause.objects[-1] == "Pod/default/notebook"
     changes = [change.change for change in told.would_help]

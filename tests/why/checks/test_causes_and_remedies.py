@@ -55,7 +55,8 @@ def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     )
     first = main.remedies[0]
     assert (first.subjects, first.proved, first.stops_no_work) == (("RayJob/lab/rank",), True, True)
-    assert ("its head Pod does not fit",) in [each.summary for each in others]
+    lack = "its head Pod needs 1 more node with 4 cpu free (pool=ray), none has that"
+    assert lack in [words(each.summary) for each in others]
 
 
 @pytest.mark.parametrize("part", ["Pod/lab/embed-c7-head-h4x9z", "RayCluster/lab/embed-c7"])

@@ -180,11 +180,15 @@ def test_queue_listing_has_quota_limit_usage_and_jobs(listed, objects):
         (
             "kai-topology-alias",
             TRAIN,
-            "0/2 racks fit: 2 Insufficient nvidia.com/gpu (best: r0, 1 free, 2 needed)",
+            "it needs 2 nodes with 1 nvidia.com/gpu free in one rack; the best rack, r0, has 1",
         ),
         ("kai-minimum-zero", "CompositePodGroup/default/train", "requests 2 nvidia.com/gpu"),
         ("volcano-task-minimum", TRAIN, "train-master-0 does not fit"),
-        ("volcano-topology", TRAIN, "0/2 HyperNodes fit"),
+        (
+            "volcano-topology",
+            TRAIN,
+            "it needs 3 nodes with 1 nvidia.com/gpu in one HyperNode; the best HyperNode, r0, has 2",
+        ),
         ("kai-gpu-fraction", TRAIN, "a part of a GPU (gpu-fraction: 0.5)"),
     ],
 )
@@ -204,7 +208,7 @@ def test_gang_fits_across_hyper_nodes_only_if_higher_tier_is_allowed():
     found = saved("volcano-topology")
     members = [{"type": "HyperNode", "selector": {"exactMatch": {"name": name}}} for name in ("r0", "r1")]
     found.append(made("topology.volcano.sh/v1alpha1", "HyperNode", "spine", {"tier": 2, "members": members}))
-    assert "0/2 HyperNodes fit" in answer(found, TRAIN).finding
+    assert "in one HyperNode; the best HyperNode, r0, has 2" in answer(found, TRAIN).finding
     named(found, "train")["spec"]["networkTopology"]["highestTierAllowed"] = 2
     told = answer(found, TRAIN)
     assert (codes(told)[0][1], told.not_judged) == ("waits", ())

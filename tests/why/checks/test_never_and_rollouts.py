@@ -7,8 +7,6 @@ from support.objects.job_objects import batch_job, new_job, owned, subject
 from support.questions.asking import answer
 from support.questions.creating import spec_of, thing
 
-NEVER = "even if all other jobs end"
-
 
 def node(name, cpu, **labels):
     found = thing(
@@ -39,15 +37,39 @@ def member_of(name):
 
 
 @pytest.mark.parametrize(
-    ("cpus", "in_one_rack", "outlook"),
+    ("cpus", "in_one_rack", "outlook", "cause"),
     [
-        pytest.param([4, 4], False, "waiting", id="another Pod has the room"),
-        pytest.param([4, 4, 4], False, "stuck", id="more than all nodes"),
-        pytest.param([4, 4], True, "stuck", id="more than any rack"),
-        pytest.param([1, 2, 2, 3], False, "unknown", id="unequal Pods that a first fit misses"),
+        pytest.param(
+            [4, 4],
+            False,
+            "waiting",
+            "it needs 2 nodes with 4 cpu free, 1 has that",
+            id="another Pod has the room",
+        ),
+        pytest.param(
+            [4, 4, 4],
+            False,
+            "stuck",
+            "it needs 3 nodes with 4 cpu, and there are only 2",
+            id="more than all nodes",
+        ),
+        pytest.param(
+            [4, 4],
+            True,
+            "stuck",
+            "it needs 2 nodes with 4 cpu in one rack; the best rack, 1, has 1",
+            id="more than any rack",
+        ),
+        pytest.param(
+            [1, 2, 2, 3],
+            False,
+            "unknown",
+            "it needs 8 cpu in all, and its nodes have 7 free",
+            id="unequal Pods that a first fit misses",
+        ),
     ],
 )
-def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_rack, outlook):
+def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_rack, outlook, cause):
     rule = {"schedulingConstraints": {"topology": [{"key": "rack"}]}} if in_one_rack else {}
     members = [pod(f"w{index}", cpu, **member_of("g")) for index, cpu in enumerate(cpus)]
     objects = [
@@ -57,14 +79,16 @@ def test_gang_is_stuck_only_if_it_cannot_fit_even_an_empty_cluster(cpus, in_one_
         gang("g", len(cpus), **rule),
     ]
     told = answer([*objects, *members], "PodGroup/team/g")
-    assert (NEVER in headline_of(told).line, told.outlook) == (outlook == "stuck", outlook)
+    assert (headline_of(told).summary, told.outlook) == (cause, outlook)
 
 
 @pytest.mark.parametrize(("kind", "never"), [("StatefulSet", True), ("Job", False)])
 def test_oversized_stateful_set_never_fits_but_job_pods_can_run_in_turn(kind, never):
     job = batch_job(parallelism=2) if kind == "Job" else new_job(kind, replicas=2, template=template(4))
     told = answer([node("a", 4), job, pod("w0", 4, "a", by=job), pod("w1", 4, by=job)], subject(job))
-    assert (NEVER in headline_of(told).line) == never
+    line = headline_of(told).line
+    assert ("cannot start" in line) == never
+    assert line.endswith("it needs 2 nodes with 4 cpu, and there is only 1") == never
 
 
 @pytest.mark.parametrize(

@@ -74,7 +74,10 @@ def test_short_quota_and_short_room_are_both_reported_quota_first():
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
     assert told.agrees is None
     remains = {each.kind: each.remains for each in told.would_help if not each.proved}
-    assert remains["raiseQuota"] == "there is room for only 2 of its 3 Pods"
+    assert remains["raiseQuota"] == (
+        "it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
+        "and its nodes have room for 2, even without other jobs"
+    )
     assert remains["addNodes"] == "its queue lacks quota"
 
 
@@ -102,7 +105,7 @@ def test_suspended_job_without_queue_objects_is_gated_but_has_room():
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
 def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
-    assert (told.started, told.findings[0].summary) == (
+    assert (told.started, told.findings[0].summary_with_standing) == (
         False,
         f"it waits its turn; {summary} cannot be created",
     )
@@ -118,8 +121,11 @@ def test_lack_of_room_behind_resource_quota_is_marked_would_block():
 def test_a_required_topology_is_judged_without_the_queues():
     told = answer(objects("kueue-topology", GANGS), TRAIN)
     assert codes(told)[0] == ("scheduling.room", "blocks")
-    assert told.findings[0].summary == "there is room for only 2 of its 3 Pods, even if all other jobs end"
-    assert "0/2 racks fit" in told.findings[0].text
+    assert (
+        told.findings[0].summary
+        == "it needs 3 nodes with 1 nvidia.com/gpu in one rack; the best rack, r0, has 2"
+    )
+    assert told.outlook == "stuck"
 
 
 def test_finished_workload_is_reported_as_finished_not_waiting():
@@ -174,7 +180,7 @@ def test_why_agrees_with_scheduler_message_only_for_same_cause(reason, agrees, n
 def test_finding_for_non_gang_job_counts_all_its_unfitting_pods():
     assert (
         answer(report("taint"), "Job/team-bi/tune").findings[0].summary
-        == "its 2 Pods do not fit, even if all other jobs end"
+        == "it needs room for 2 Pods of 4 nvidia.com/gpu, and can use none of the 2 suitable nodes"
     )
 
 

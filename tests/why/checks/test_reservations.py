@@ -154,7 +154,9 @@ def test_why_counts_uncreated_follower_pods_in_the_demand_of_a_leader(ask):
     cluster.submit([group("g", 3, **{FOLLOWERS: followers}), pod("g-0", gpu=8, group="g")])
     told = ask(cluster, "PodGroup/g", level=3, budget=SearchBudget(200))
     assert told.findings[0].clauses == (
-        "0/1 racks fit: 1 Insufficient nvidia.com/gpu (best: r0, 22 free, 24 needed)",
+        "it needs 3 nodes with 8 nvidia.com/gpu free in one rack; the best rack, r0, has 1",
+        "2 of the 3 nodes with nvidia.com/gpu in rack r0 are in use",
+        "n[0-1] have only 7 nvidia.com/gpu free each",
         "nvidia.com/gpu is used by Pod a (1), Pod b (1)",
         "this counts 2 Pods to be created once the leader has a node",
     )
@@ -173,7 +175,8 @@ def test_overtaken_job_is_advised_to_wait_and_then_the_policy_gpu_unless_in_use(
     cluster = GpuCluster(*nodes(1), policy=policy).submit(job("a", 1), job("big", 8))
     assert not advised(ask(cluster.run(60), "Pod/big"))
     told = ask(cluster.submit(job("later", 1)).run(60), "Pod/big")
-    assert told.findings[0].summary == "it waits, and 1 later job overtook it; it does not fit"
+    assert told.findings[0].standing == "waits, and 1 later job overtook it"
+    assert told.findings[0].summary == "it needs a node with 8 nvidia.com/gpu free, none has that"
     assert (told.would_help[0].kind, bool(advised(told))) == ("waitForJobs", is_advised)
 
 

@@ -47,7 +47,9 @@ def test_a_volcano_job_that_exceeds_the_cluster_cannot_start():
     one(objects, "PodGroup", "train")["spec"] |= {"minMember": 5, "minTaskMember": None}
     spec = one(objects, "Job", "train")["spec"]
     spec["minAvailable"] = spec["tasks"][0]["replicas"] = spec["tasks"][0]["minAvailable"] = 5
-    assert answer(objects, TRAIN).findings[0].summary.endswith("even if all other jobs end")
+    told = answer(objects, TRAIN)
+    assert told.findings[0].summary == "it needs 5 nodes with pool=p, and there are only 4"
+    assert told.outlook == "stuck"
 
 
 @pytest.mark.slow(one_in=4)

@@ -316,7 +316,7 @@ def test_a_head_that_does_not_fit_is_named_although_enough_workers_fit(simulated
     cluster = GpuCluster(*nodes(2)).submit([group("g", 2), *workers, pod("head", cpu="100", group="g")])
     told = simulated(cluster, "PodGroup/g", level=3)
     assert list(texts(told)) == ["resources"]
-    assert "even if all other jobs end: head belongs to the minimum" in told.findings[0].text
+    assert "100 cpu, and the largest node has only 64; head belongs to the minimum" in told.findings[0].text
     assert not told.missed
 
 

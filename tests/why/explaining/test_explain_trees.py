@@ -348,8 +348,7 @@ def test_refused_rack_gang_lists_fit_and_free_cpu_per_rack() -> None:
     assert told.cause is not None
     assert (
         told.cause.text
-        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 whose nodes were unschedulable; "
-        "in rack b, b1 is cordoned"
+        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 whose nodes were unschedulable"
     )
     assert (told.cause.domain, told.cause.resource, told.cause.topology_key) == ("a", "cpu", "rack")
     assert [(each.domain, each.nodes, each.scheduled, each.free, each.asked) for each in told.placements] == [
@@ -405,7 +404,7 @@ def test_fragmented_rack_is_reported_as_enough_in_sum_but_not_per_node() -> None
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
         "1 with enough cpu in sum, but not node by node "
-        "(best: a, 7 free, 7 needed), 1 whose nodes were unschedulable; in rack b, b1 is cordoned"
+        "(best: a, 7 free, 7 needed), 1 whose nodes were unschedulable"
     )
 
 
@@ -420,7 +419,7 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
     told = story.why(TOP)
     assert told.cause is not None
     assert told.cause.path == (TOP, "PodGroup/default/second")
-    assert (told.cause.resource, told.cause.domain) == ("cpu", "a")
+    assert (told.cause.resource, told.cause.domain) == ("cpu", "b")
     assert [(each.domain, each.resource, each.free, each.asked) for each in told.placements] == [
         ("a", "cpu", "3", "5"),
         ("b", "cpu", "4", "5"),

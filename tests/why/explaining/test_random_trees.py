@@ -104,10 +104,10 @@ def test_why_names_a_blocking_group_and_counts_each_group(tmp_path_factory, root
     shown = list(fold_tree(told).with_descendants())
     assert sum(each.alike + 1 for each in shown if each.depth == 1) + shown[0].hidden == root.count
     if pods and not bound:
-        check_blocking_group(told, groups, pods, attempts, f"{kind}/{key}")
+        check_blocking_group(told, groups, pods, attempts, f"{kind}/{key}", cpus)
 
 
-def check_blocking_group(told, groups, pods, attempts, asked):
+def check_blocking_group(told, groups, pods, attempts, asked, cpus):
     root, key = next(iter(groups.values())), asked.partition("/")[2]
     if told.cause is None:  # a group without Pods is in no queue
         assert not any(each.startswith(f"Pod/{key}") for each in pods)
@@ -129,8 +129,30 @@ def check_blocking_group(told, groups, pods, attempts, asked):
         assert not any(groups[each].is_ready for each in told.cause.path)
         assert part.count < part.minimum
     summary = told.findings[0].summary
+    if told.findings[0].shortage:
+        check_counted_pods(summary, root, cpus)
+        return
     assert blocker == asked or f"{blocker.partition('/')[0]} {name} " in summary
     assert f" {name} blocks: needs {part.minimum} " in render_why(told).plain
+
+
+def check_counted_pods(summary, root, cpus):
+    """Compare the cause with the fewest Pods that can start the tree. Each Pod requests 1 cpu."""
+    needed = fewest_pods(root)
+    assert needed > cpus
+    if cpus == 0:
+        assert summary.endswith("and no node has any")
+    elif cpus == 1:
+        assert summary.endswith(f" {needed} nodes with 1 cpu, and there is only 1")
+    else:
+        assert f" room for {needed} Pods of 1 cpu, and its nodes have room for {cpus}," in summary
+
+
+def fewest_pods(part):
+    if isinstance(part.members, int):
+        return part.minimum
+    sizes = sorted(fewest_pods(child) for child in part.members if child.is_ready)
+    return sum(sizes[: part.minimum])
 
 
 def answer_for(tmp_path, kind, name, *manifests):

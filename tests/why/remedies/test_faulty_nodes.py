@@ -54,7 +54,13 @@ class TestRack:
     )
     def test_faulty_or_cordoned_node_is_named_and_first_remedy_reopens_it(self, make, spec, words, commands):
         told = ask_why(make, spec)
-        assert f"in rack n32-rack0, {BAD} {words}" in told.findings[0].text
+        rack = (
+            "the best rack, n32-rack0, has 2 that it can use"
+            if make is native
+            else f"in rack n32-rack0, {BAD}"
+        )
+        assert rack in told.findings[0].text
+        assert f"{BAD} {words}" in told.findings[0].text
         first = told.would_help[0]
         assert (BAD in first.change, first.proved, list(first.commands)) == (True, True, commands)
         assert "tolerate" not in kinds(told)
@@ -89,7 +95,8 @@ def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
     told = why_job(
         in_log(memory, log), Ref.parse("PodGroup/default/train"), now=memory.now, budget=SearchBudget(12)
     )
-    assert "in rack r29, n117 has the taint" in told.findings[0].text
+    assert told.findings[0].summary.endswith("the best rack, r29, has 3 that it can use")
+    assert "n117 has the taint" in told.findings[0].text
     assert told.would_help[0].change.startswith("repair node n117, then remove the taint")
 
 

@@ -18,7 +18,10 @@ TOLD = {
     "kueue-lws-quota": ("from 5 to 12 cpu", []),
     "kueue-ray-submitter": ("from 4 to 6 cpu", ['"value":"6"']),
     "lws-zero": ("so it wants no Pod", ['{"replicas":1}']),
-    "ray-autoscaled-too-many": ("it requests 4 cpu", []),
+    "ray-autoscaled-too-many": (
+        "its role w needs room for 5 Pods of 4 cpu, and its nodes have room for 3",
+        [],
+    ),
     "ray-autoscaler-quota": ("the Pods need 5500m", ['{"requests.cpu":"6"}']),
     "ray-job-quota": ("4 wanted", ['{"limits.cpu":"6","pods":"4"}']),
     "ray-limitrange": ("container wait-gcs-ready has requests.cpu 200m", ['"value":"200m"']),

@@ -82,7 +82,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
         "created: gang, minCount 3; waited 30s: it has no Pods",
         "3 Pods were created (over 2m); waited 2m: it has too few Pods",
         (
-            "waited 1m: Unschedulable: its 3 Pods do not fit; 1 failed attempt; "
+            "waited 1m: Unschedulable: it needs 3 nodes with 1 cpu, and there is only 1; 1 failed attempt; "
             "it started after Node m was added"
         ),
         "3 Pods were bound to m, n",
@@ -99,7 +99,8 @@ def test_wait_row_names_jobs_that_overtook_gang_or_used_its_room(world):
     world.delete(POD, "long", wait=50)
     world.delete(POD, "last", wait=30)
     assert world.texts()[3] == (
-        "waited 19m10s: Unschedulable: its 2 Pods do not fit; 3 failed attempts; 2 later jobs started first; "
+        "waited 19m10s: Unschedulable: it needs room for 2 Pods of 1 cpu, and its nodes have room for 1; "
+        "3 failed attempts; 2 later jobs started first; "
         "Pod long had the room longest (16m40s); it started after Pod last freed room"
     )
 
@@ -118,7 +119,10 @@ def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
     world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=100)
     world.delete(POD, "b", wait=500)
     assert world.texts()[3:] == [
-        "waited 1m40s: Unschedulable: its 2 Pods do not fit; 1 failed attempt; then the cause changed",
+        (
+            "waited 1m40s: Unschedulable: it needs 2 nodes with 1 cpu, and there is only 1; "
+            "1 failed attempt; then the cause changed"
+        ),
         "Pod b deleted; has waited at least 8m20s: it has too few Pods",
     ]
 
@@ -160,7 +164,10 @@ def test_story_of_composite_has_a_wait_for_each_group_that_blocks(world):
     assert [each for each in facts if "waited" in each] == [
         "waited 1m: PodGroup x has too few Pods",
         "waited 2m: PodGroup y has too few Pods",
-        "waited 30s: Unschedulable: the Pods of PodGroup y do not fit",
+        (
+            "waited 30s: Unschedulable: it needs room for 4 Pods of 1 cpu, "
+            "and its nodes have room for 3, even without other jobs"
+        ),
         "has waited at least 40s: PodGroup x has too few Pods",
     ]
 
@@ -223,7 +230,10 @@ def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
     world.cluster = Cluster.open(world.cluster.log.store, "default", clock=world.clock)
     summary, *rows = world.texts()
     (wait,) = (each for each in rows if "attempt" in each)
-    assert wait.startswith("waited at least 2m: Unschedulable: its 3 Pods do not fit; at least ")
+    assert wait.startswith(
+        "waited at least 2m: Unschedulable: "
+        "it needs room for 3 Pods of 1 cpu, and its nodes have room for 1; at least "
+    )
     assert summary.endswith("the log has only some events")
 
 
