@@ -160,6 +160,8 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     choice: Choice | None = None
     runs_in_turn: bool = False
     nominated: tuple[Ref, ...] = ()
+    enclosing_group: Ref | None = None
+    """The group that has the need, if only one of its Pods or groups was asked about."""
 
     @property
     def never(self) -> bool:

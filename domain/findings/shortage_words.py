@@ -83,17 +83,19 @@ def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
 def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     """Return who the row is about, followed by `verb` in the right number."""
     plural_verb = verb.removesuffix("s")
+    if shortage.runs_in_turn and row.placed and row.needed == 1:
+        return (f"to run one more Pod, it {verb}",)
     if shortage.runs_in_turn:
         return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
     part, *others = row.parts
     if not part.name or (others and (row.is_whole_job or part.role_size)):
-        return (f"it {verb}",)
+        return (shortage.enclosing_group, f" {verb}") if shortage.enclosing_group else (f"it {verb}",)
     if others and shortage.topology and (group := shortage.topology[-1].group.group):
         return (group, f" {verb}")
     if others:
         return (f"{_part_names(row.parts)} {plural_verb}",)
     if part.role_size:
-        return (f"its {part.name} {by_count(part.role_size, f'Pod {verb}', f'Pods {plural_verb}')}",)
+        return (by_count(part.role_size, f"its {part.name} Pod {verb}", f"its role {part.name} {verb}"),)
     return (part.group or part.name, f" {verb}")
 
 
@@ -146,6 +148,8 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
         if horizon is Horizon.AT_BEST:
             return f"and {f'only {room}' if room else 'none'} will have that{_AT_BEST}"
         return f"{room or 'none'} {by_count(room or 1, 'has', 'have')} that"
+    if row.unit is Unit.PODS and not room:
+        return f"and none fits{_conditions_text(row, horizon)}"
     return f"and its nodes have {_domain_room_text(row, horizon)}"
 
 
@@ -174,11 +178,17 @@ def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
         _, amount = format_amount_pair(row.resource, row.needed, room)
         text = f"only {amount}" if horizon is Horizon.IF_EMPTY else f"{amount} free"
     elif row.unit is Unit.PODS or row.beside:
-        text = f"room for {room or 'none'}"
+        text = f"room for {room}" if room else "no room left"
     elif horizon is Horizon.IF_EMPTY and row.unusable_count:
         text = f"{room or 'none'} that it can use"
     else:
         text = str(room or "none")
+    return text + _conditions_text(row, horizon)
+
+
+def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
+    """Return beside which Pods, and when, the room is counted."""
+    text = ""
     if row.beside:
         text += f" beside {_part_names(row.beside) or 'its other Pods'}"
     elif row.has_other_own_pods:
@@ -284,9 +294,9 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
     elif total > 1 and row.in_use:
         verb = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
         kind = " that it selects" if row.selector else _with_gpus(row)
-        nodes = f"{total} nodes{kind}{_domain_text(shortage)}"
+        nodes = f"nodes{kind}{_domain_text(shortage)}"
         unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
-        share = "all" if row.in_use == total > 2 else f"{row.in_use} of the"
+        share = _share_text(row.in_use, total)
         yield (f"{share} {nodes} {by_count(row.in_use, *verb)} in use{unusable}",)
     yield from _unusable_node_details(row)
     if row.reserved:
@@ -298,6 +308,12 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         yield (
             describe_nodes(NodesWithTrait(row.nearest, "has", f"{limit} {free} {row.resource} free{each}")),
         )
+
+
+def _share_text(count: int, total: int) -> str:
+    if count < total:
+        return f"{count} of the {total}"
+    return "both" if total == 2 else f"all {total}"
 
 
 def _unusable_node_details(row: ShortageRow) -> Iterator[Phrase]:

@@ -46,6 +46,7 @@ class Demand(NamedTuple):
     pinned_to: str | None = None
     choice: Choice | None = None
     running: tuple[Pod, ...] = ()
+    has_spare_pods: bool = False
 
     def walk(self) -> "Iterator[Demand]":
         yield self
@@ -104,7 +105,7 @@ def demand_of_pods(
         if number > 0:
             peers = tuple(placed.get(kind_of(shape).requests, ()))
             pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers))
-    return Demand(pod_sets=tuple(pod_sets), running=tuple(running))
+    return Demand(pod_sets=tuple(pod_sets), running=tuple(running), has_spare_pods=spare > 0)
 
 
 def kind_of(shape: PodShape) -> PodShape:

@@ -49,8 +49,17 @@ class GapFinder:
     def find_gap(self, demand: Demand, horizon: Horizon) -> Gap | None:
         nodes = np.arange(len(self._capacity.columns))
         if horizon is Horizon.IF_EMPTY and (gap := self._gap_in_sum(demand, horizon, nodes)):
-            return gap  # it would not fit without its topology constraints either
+            # It would not fit without its topology constraints either.
+            return self._gap_of_oversized_group(demand, nodes) or gap
         return self._gap_of_group(demand, horizon, nodes)
+
+    def _gap_of_oversized_group(self, demand: Demand, nodes: Rows) -> Gap | None:
+        """Find a group below that only its own constraint stops. More domains would not help it."""
+        for group, _ in self._needs_of(demand).constrained:
+            has_enough_nodes = self._gap_in_sum(group, Horizon.IF_EMPTY, nodes) is None
+            if has_enough_nodes and (gap := self._gap_of_group(group, Horizon.IF_EMPTY, nodes)):
+                return gap
+        return None
 
     def _gap_of_group(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
         if (key := demand.topology_key) is None:

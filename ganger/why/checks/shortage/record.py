@@ -12,10 +12,10 @@ from ganger.domain.findings.shortage import Horizon, NodeShortage, ShortageRow
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.case.case import Case
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.shortage.capacity import NodeCapacity
 from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
@@ -56,7 +56,8 @@ def find_shortage(
     """
     if (waiting := _waiting_pods(case)) is None or not _can_count(waiting):
         return None
-    if case.job.pods_need_each_other is not None:
+    queue_needs_room_for_all = case.unit is not None and case.unit.reported.waits_for_capacity
+    if case.job.pods_need_each_other is not None or queue_needs_room_for_all:
         demands = demands_of_entity(case, waiting.state, waiting.entity)
         return shortage_of_demands(case, waiting, demands, horizons, occupants)
     next_pod = demand_of_pods(case, waiting.pods[:1], 1)
@@ -105,9 +106,27 @@ def shortage_of_demands(
                 rows=rows,
                 topology=gap.topology,
                 choice=next((group.choice for group in demand.walk() if group.choice), None),
+                runs_in_turn=rows[0].placed > 0 and _runs_with_minimum(waiting),
                 nominated=_nominated_pods(waiting, rows),
+                enclosing_group=_enclosing_group(case, waiting.entity, demand),
             )
     return None
+
+
+def _runs_with_minimum(waiting: WaitingPods) -> bool:
+    group = waiting.state.group_of(waiting.entity.name)
+    return group is not None and group.kind == POD_GROUP and waiting.state.has_minimum(group)
+
+
+def _enclosing_group(case: Case, entity: Entity, demand: Demand) -> Ref | None:
+    """Return the smallest group with the whole demand, if the question is about a Pod or another group."""
+    root = case.state.group_of(entity.name)
+    if root is None or root.foreign or case.ref.kind not in SCHEDULED_KINDS:
+        return None
+    while len(demand.children) == 1:
+        (demand,) = demand.children
+    group = demand.part.group or Ref.parse(root.subject)
+    return None if group.subject == case.ref.subject else group
 
 
 def _waiting_pods(case: Case) -> WaitingPods | None:
@@ -155,8 +174,11 @@ def _running_members(demand: Demand) -> list[Pod]:
 def _make_rows(
     gap: Gap, demand: Demand, capacity: NodeCapacity, horizon: Horizon, occupants: Occupants | None
 ) -> Iterator[ShortageRow]:
+    has_spare_pods = any(group.has_spare_pods for group in demand.walk())
     for need in gap.needs[:_MAX_ROWS]:
-        is_whole_job = len(need.pod_sets) == len(demand.all_pod_sets)
+        placed = {pod.key for pod_set in need.pod_sets for pod in pod_set.placed}
+        has_other_pods = has_spare_pods or len(placed) < len(capacity.own)
+        is_whole_job = len(need.pod_sets) == len(demand.all_pod_sets) and not has_other_pods
         row = RowMaker(capacity, need, gap.nodes, horizon).make_row(is_whole_job=is_whole_job)
         if gap.topology and gap.topology[-1].domain is None:
             nodes = (capacity.columns.facts[capacity.columns.row[name]] for name in row.usable)
