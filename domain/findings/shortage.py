@@ -73,6 +73,7 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     placed: int
     """How many such Pods of the same groups are on these nodes already. No other figure includes them."""
     room: dict[Horizon, int]
+    """The room at best is missing if the end of other jobs was not tried."""
     beside: tuple[GangPart, ...]
     """The parts of the job whose Pods need the same nodes. `room` is what these Pods leave."""
     has_other_own_pods: bool
@@ -127,7 +128,7 @@ class Topology(NamedTuple):
     """The constraint that keeps a group in one domain, such as a rack, and the best domain for it.
 
     `domain` is None if no domain has a usable node for each row. `passed_over` are domains that have more
-    room now, but can never have enough.
+    room now, but can never have enough. `unlabelled` are nodes that suit the first row, but lack `key`.
     """
 
     key: str
@@ -137,6 +138,7 @@ class Topology(NamedTuple):
     is_pinned: bool = False
     passed_over: tuple[str, ...] = ()
     replicas: Replicas | None = None
+    unlabelled: tuple[str, ...] = ()
 
 
 class Choice(NamedTuple):

@@ -5,6 +5,7 @@ from typing import Final
 
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, RefList, join_first_few
 from ganger.domain.findings.shortage import (
+    Choice,
     GangPart,
     Holder,
     Horizon,
@@ -36,7 +37,8 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
         return (_describe_replicas(shortage, topology, topology.replicas),)
     if topology.is_pinned:
         return _describe_row(shortage, row)
-    need = f"{_need_text(row, shortage.horizon)} in one {topology.noun}"
+    within = ", within" if row.unit is Unit.AMOUNT else " in"
+    need = f"{_need_text(row, shortage.horizon)}{within} one {topology.noun}"
     best = f"the best {topology.noun}, {topology.domain}, has {_domain_room_text(row, shortage.horizon)}"
     return (*_subject(shortage, row, "needs"), f" {need}; {best}")
 
@@ -44,7 +46,7 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
 def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
     """Yield the facts behind `describe_shortage`: the groups, their nodes, and the jobs that use these."""
     if shortage.choice is not None:
-        yield (f"it needs any {shortage.choice.needed} of the groups {_part_names(shortage.choice.groups)}",)
+        yield (_describe_choice(shortage.choice),)
     for topology in shortage.topology:
         yield from _topology_details(shortage, topology)
     for row in shortage.rows:
@@ -70,6 +72,13 @@ def describe_nodes(nodes: NodesWithTrait) -> str:
 # The need and the room
 
 
+def _describe_choice(choice: Choice) -> str:
+    groups = _part_names(choice.groups)
+    if choice.needed == 1:
+        return f"{groups} need not wait for each other, but none of them has room"
+    return f"it needs any {choice.needed} of the groups {groups}"
+
+
 def _describe_row(shortage: NodeShortage, row: ShortageRow) -> Phrase:
     if row.unmet_labels:
         return (*_subject(shortage, row, "selects"), " no existing node")
@@ -88,6 +97,9 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     if shortage.runs_in_turn:
         return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
     part, *others = row.parts
+    if not (part.name or row.is_whole_job):
+        count = row.parts[part] + (row.placed if shortage.horizon is Horizon.IF_EMPTY else 0)
+        return (f"{count} of its Pods {by_count(count, verb, plural_verb)}",)
     if not part.name or (others and (row.is_whole_job or part.role_size)):
         return (shortage.enclosing_group, f" {verb}") if shortage.enclosing_group else (f"it {verb}",)
     if others and shortage.topology and (group := shortage.topology[-1].group.group):
@@ -205,7 +217,7 @@ def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
 
 def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phrase:
     who = topology.group.group or topology.group.name or "it"
-    if all(row.domains for row in shortage.rows):
+    if any(row.domains for row in shortage.rows):
         return (who, f" must be in one {topology.noun}, and no {topology.noun} suits all its Pods")
     return (who, f" must be in one {topology.noun}, and its nodes lack the label {topology.key}")
 
@@ -247,12 +259,14 @@ def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Ph
     if topology.passed_over:
         has = by_count(len(topology.passed_over), "has", "have")
         yield (f"{first_few(topology.passed_over)} {has} more room now, but too little even when jobs end",)
+    if topology.unlabelled:
+        yield (describe_nodes(NodesWithTrait(topology.unlabelled, "lacks", f"the label {topology.key}")),)
 
 
 def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> Iterator[Phrase]:
     row = shortage.rows[0]
     if not replicas.need_own_domains:
-        yield (f"{_part_names(replicas.groups)} each need {_need_text(row, shortage.horizon)}",)
+        yield (f"{_part_names(replicas.groups)} each need at least {_need_text(row, shortage.horizon)}",)
     room = _domain_room_text(row, shortage.horizon)
     if not replicas.fitting:
         yield (f"the best {topology.noun}, {topology.domain}, has {room}",)

@@ -63,6 +63,7 @@ def check_shortage(sums, shortage, asked):
         parent = sums.path(groups[0])[1]
         assert groups == list(filter(sums.missing, sums.children(parent)))
         assert shortage.choice.needed == max(sums.missing(parent), 1)
+    assert len({each.key for each in shortage.topology}) == len(shortage.topology)
     nodes = around = frozenset(sums.nodes)
     for topology in shortage.topology:
         group = topology.group.name or ROOT
@@ -70,6 +71,8 @@ def check_shortage(sums, shortage, asked):
         assert topology.is_pinned == any(map(node_of, then.members(group)))
         around = nodes
         if topology.domain is not None:
+            unlabelled = [node for node in nodes if not sums.label(node, topology.key)]
+            assert set(topology.unlabelled) == RowJudge(sums, shortage, shortage.rows[0], unlabelled).usable
             nodes = then.open_domains(group, nodes)[topology.domain]
     for row in shortage.rows:
         judge = RowJudge(sums, shortage, row, nodes)
@@ -190,7 +193,8 @@ class RowJudge:
         row = self.row
         assert row.requests.items() <= self.shape.amounts.items()
         taken = self.room_taken_by_own_parts()
-        assert row.room == {when: max(self.room_per_node(when).total() - taken, 0) for when in Horizon}
+        assert row.room == {when: max(self.room_per_node(when).total() - taken, 0) for when in row.room}
+        assert row.room.keys() >= {Horizon.NOW, Horizon.IF_EMPTY}
         room = self.room_per_node(self.horizon)
         assert self.room_per_node(self.horizon, row.requests) == room, "an unnamed resource limits the room"
         assert row.largest == self.most_of(self.sums.free_beside([]), self.selected)

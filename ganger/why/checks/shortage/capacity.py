@@ -52,6 +52,10 @@ class NodeCapacity:
         self._after_daemons: dict[str, AmountArray] = {}
         self._room: dict[tuple[PodShape, Horizon], AmountArray] = {}
 
+    @property
+    def known_horizons(self) -> list[Horizon]:
+        return [each for each in Horizon if each is not Horizon.AT_BEST or self._at_best is not None]
+
     def access(self, shape: PodShape) -> NodeAccess:
         sizeless = replace(shape, requests=())
         return self.columns.memoized(_node_access, sizeless, self._now.profile.disabled_filters)

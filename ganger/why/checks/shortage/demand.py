@@ -53,6 +53,11 @@ class Demand(NamedTuple):
         for child in self.children:
             yield from child.walk()
 
+    def without_constraint(self, key: str) -> "Demand":
+        """Return the demand without the topology constraints for `key`, at any depth."""
+        demand = self._replace(children=tuple(child.without_constraint(key) for child in self.children))
+        return demand._replace(topology_key=None, pinned_to=None) if self.topology_key == key else demand
+
     @property
     def all_pod_sets(self) -> list[PodSet]:
         return [pod_set for group in self.walk() for pod_set in group.pod_sets]
@@ -165,13 +170,13 @@ class _TreeReader:
         domains = (labels.get(key or "") for _, labels in branch.all_running_members())
         pinned_to = next(domains, None)
         part = self._part_of(branch.group)
+        if key is not None:
+            demands = [each.without_constraint(key) for each in demands]  # groups below have no choice left
         return [each._replace(part=part, topology_key=key, pinned_to=pinned_to) for each in demands]
 
     def _demand_of_leaf(self, leaf: GroupToTry) -> Demand:
-        state = self._state
-        pods = with_follower_placeholders(state, leaf.group, [pod for pod, _ in leaf.members])
-        bound = (state.pods[key] for key in state.members_of(leaf.group.key).bound)
-        running = [pod for pod in bound if pod.deletion is None]
+        pods = with_follower_placeholders(self._state, leaf.group, [pod for pod, _ in leaf.members])
+        running = self._running_pods(leaf)
         demand = demand_of_pods(self._case, pods, leaf.group.min_count - leaf.bound, running, leaf.needed)
         if leaf.group.parent is None:
             return demand
@@ -189,6 +194,7 @@ class _TreeReader:
             waiting = [child for child in waiting if self._is_asked_about(child)] or waiting
         unstarted = [child for child in waiting if not child.has_minimum_running]
         candidates = unstarted if needed > 0 else unstarted or waiting
+        running = self._running_pods(composite) if needed > 0 else ()
         needed = max(needed, 1)
 
         replicas: dict[Hashable, list[list[Demand]]] = {}
@@ -203,7 +209,13 @@ class _TreeReader:
         choice = None
         if needed < len(candidates):
             choice = Choice(needed, tuple(self._part_of(child.group) for child in candidates))
-        return [Demand(children=children, choice=choice) for children in ways]
+        in_order = (sorted(children, key=lambda child: child.part.name) for children in ways)
+        return [Demand(children=tuple(children), choice=choice, running=running) for children in in_order]
+
+    def _running_pods(self, branch: GroupToTry) -> tuple[Pod, ...]:
+        leaves = (each.group.key for each in branch.walk_groups() if each.is_leaf)
+        bound = (self._state.pods[key] for leaf in leaves for key in self._state.members_of(leaf).bound)
+        return tuple(pod for pod in bound if pod.deletion is None)
 
     def _is_asked_about(self, branch: GroupToTry) -> bool:
         return any(each.is_leaf and each.group.key in self._asked_groups for each in branch.walk_groups())

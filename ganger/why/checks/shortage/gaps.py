@@ -23,7 +23,7 @@ from ganger.why.explaining.topology_domains import domain_noun
 
 
 class Gap(NamedTuple):
-    """Needs that `nodes` do not meet. `size` is the missing share of each need, added up."""
+    """Needs that `nodes` do not meet. `size` is the number of Pods that lack room."""
 
     needs: tuple[Need, ...]
     nodes: Rows
@@ -76,8 +76,13 @@ class GapFinder:
         best = min(ranks, key=ranks.__getitem__, default=None)
         if best is None or (ranks[best].lacks_some_nodes and not topology.is_pinned):
             needs = self._needs_of(demand).by_kind
-            return Gap(tuple(needs), nodes, Fraction(len(needs)), (topology._replace(is_pinned=False),))
-        topology = topology._replace(domain=best, passed_over=_domains_with_more_room(ranks, best))
+            size = Fraction(sum(need.pod_count for need in needs))
+            return Gap(tuple(needs), nodes, size, (topology._replace(is_pinned=False),))
+        topology = topology._replace(
+            domain=best,
+            passed_over=_domains_with_more_room(ranks, best),
+            unlabelled=self._unlabelled_nodes(key, gaps[best], nodes),
+        )
         return gaps[best]._replace(topology=(topology, *gaps[best].topology))
 
     def _gap_within(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
@@ -103,7 +108,7 @@ class GapFinder:
         for need in needs:
             if (missing := need.number - need.room(self._capacity, horizon, nodes)) > 0:
                 unmet.append(need)
-                size += Fraction(missing, need.number)
+                size += Fraction(missing, need.number) * need.pod_count
         return Gap(tuple(unmet), nodes, size) if unmet else None
 
     def _gap_of_replicas(
@@ -137,9 +142,20 @@ class GapFinder:
         key = str(demand.topology_key)
         replicas = Replicas(groups, tuple(fitting), most_in_one_domain == len(needs) == 1)
         passed_over = tuple(name for name in _domains_with_more_room(ranks, best) if name not in fitting)
-        topology = Topology(key, domain_noun(key), demand.part, best, False, passed_over, replicas)
+        unlabelled = self._unlabelled_nodes(key, gaps[best], nodes)
+        topology = Topology(
+            key, domain_noun(key), demand.part, best, False, passed_over, replicas, unlabelled
+        )
         further_groups = len(groups) - len(fitting) - 1
-        return gaps[best]._replace(size=gaps[best].size + further_groups, topology=(topology,))
+        size = gaps[best].size + further_groups * sum(need.pod_count for need in needs)
+        return gaps[best]._replace(size=size, topology=(topology,))
+
+    def _unlabelled_nodes(self, key: str, gap: Gap, nodes: Rows) -> tuple[str, ...]:
+        """Return the nodes that would suit the gap's first need if they had the label `key`."""
+        columns = self._capacity.columns
+        is_unlabelled = columns.domains(key).of[nodes] == NO_DOMAIN
+        is_suitable = self._capacity.room(gap.needs[0].shape, Horizon.IF_EMPTY)[nodes] > 0
+        return tuple(columns.names[row] for row in nodes[is_unlabelled & is_suitable].tolist())
 
     def _domains(self, demand: Demand, nodes: Rows) -> Iterator[tuple[str, Rows]]:
         """Yield the domains among `nodes` that the group may choose, with their nodes."""

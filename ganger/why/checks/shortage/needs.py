@@ -30,6 +30,10 @@ class Need(NamedTuple):
     taken: int = 0
     only: str | None = None
 
+    @property
+    def pod_count(self) -> int:
+        return sum(pod_set.number for pod_set in self.pod_sets)
+
     def room_per_node(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> AmountArray:
         if self.only is not None:
             return capacity.room_by(self.shape, [self.only], horizon)[nodes]

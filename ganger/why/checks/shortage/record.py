@@ -168,7 +168,7 @@ def _capacities(
 
 
 def _running_members(demand: Demand) -> list[Pod]:
-    return [pod for group in demand.walk() for pod in group.running]
+    return list({pod.key: pod for group in demand.walk() for pod in group.running}.values())
 
 
 def _make_rows(

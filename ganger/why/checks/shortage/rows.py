@@ -53,7 +53,7 @@ class RowMaker:
             unit=self._unit(placed),
             needed=need.number,
             placed=int(placed.sum()),
-            room={horizon: need.room(capacity, horizon, self._nodes) for horizon in Horizon},
+            room={horizon: need.room(capacity, horizon, self._nodes) for horizon in capacity.known_horizons},
             beside=need.beside,
             has_other_own_pods=self._has_other_own_pods(resources),
             selector=self._selector_text(),
