@@ -97,7 +97,8 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
     if shortage.runs_in_turn:
         return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
     part, *others = row.parts
-    if not (part.name or row.is_whole_job):
+    need_counts_pods = row.unit is Unit.PODS and row.needed > 1 and bool(row.usable)
+    if not (part.name or row.is_whole_job or need_counts_pods):
         count = row.parts[part] + (row.placed if shortage.horizon is Horizon.IF_EMPTY else 0)
         return (f"{count} of its Pods {by_count(count, verb, plural_verb)}",)
     if not part.name or (others and (row.is_whole_job or part.role_size)):

@@ -18,7 +18,20 @@ from support.objects.crowded_pools import ROOT, TEAM, CrowdedPools
 from support.questions.asking import case_of
 from support.suite.rounds import rounds
 
-FOUND_FAULTS = {}
+FOUND_FAULTS = {
+    14: "a group repeats the constraint of its parent",
+    23: "unhealthy GPUs are not the lasting cause",
+    28: "the room at best was not tried",
+    52: "a suitable node has no rack",
+    61: "a running sibling waits for the rest of its gang",
+    120: "the only node of a rack runs a member",
+    152: "the end of a running replica would raise the need",
+    253: "a gang below its minimum does not end",
+    344: "a job is too small for its end to matter",
+    450: "each kind of Pod of a replica fits in a rack, but not both kinds",
+    615: "a running sibling uses half a node",
+    665: "a Job of a tree has lost some of its Pods",
+}
 WORDS_FOR_TAINTS = {
     "node.kubernetes.io/unschedulable": "cordoned",
     "node.kubernetes.io/not-ready": "not ready",
@@ -56,6 +69,9 @@ def test_why_answers_for_every_object(seed):
 
 
 def check_shortage(sums, shortage, asked):
+    if any(topology.is_pinned for topology in shortage.topology):
+        assert not shortage.never  # so the figures hold only while the members run
+        sums = RoomSums(sums.objects, pinning=tuple(sums.bound))
     then = sums.at(shortage.horizon)
     assert not then.can_start(ROOT, asked), "a placement exists"
     if shortage.choice:
@@ -68,7 +84,7 @@ def check_shortage(sums, shortage, asked):
     for topology in shortage.topology:
         group = topology.group.name or ROOT
         assert topology.key == sums.topology_key(group)
-        assert topology.is_pinned == any(map(node_of, then.members(group)))
+        assert topology.is_pinned == bool(then.pinning_nodes(group))
         around = nodes
         if topology.domain is not None:
             unlabelled = [node for node in nodes if not sums.label(node, topology.key)]
@@ -139,7 +155,8 @@ class RowJudge:
         self.sums = sums
         self.row = row
         self.horizon = shortage.horizon
-        self.replicas = shortage.topology[-1].replicas if shortage.topology else None
+        replicas = [part for each in shortage.topology if each.replicas for part in each.replicas.groups]
+        self.rivals = [part.name or ROOT for part in row.beside if part not in replicas]
         self.groups = {part.name or ROOT: count for part, count in row.parts.items()}
         self.shapes = [shape for part in self.groups.items() for shape in shapes_of_part(sums, *part)]
         least = tuple(map(min, zip(*(shape.requests for shape in self.shapes), strict=True)))
@@ -157,7 +174,7 @@ class RowJudge:
     def room_in(self, free, resources=None):
         if self.row.unit is Unit.AMOUNT:
             return free[self.row.resource]
-        if self.row.beside and not self.replicas:
+        if self.rivals:
             resources = [self.row.resource]
         return min(free[name] // self.shape.amounts[name] for name in resources or self.shape.amounts)
 
@@ -165,12 +182,11 @@ class RowJudge:
         return Counter({node: self.room_in(self.free[horizon][node], resources) for node in self.usable})
 
     def room_taken_by_own_parts(self):
-        row = self.row
-        if self.replicas:
-            return len(row.beside) * row.needed
-        pods = [pod for part in row.beside for pod in self.sums.waiting(part.name or ROOT)]
+        pods = [pod for group in self.rivals for pod in self.sums.waiting(group)]
         others = [shape for shape in map(shape_of, pods) if shape not in self.shapes]
-        return sum(self.room_in(shape.amounts) for shape in others)
+        by_rivals = sum(self.room_in(shape.amounts) for shape in others)
+        earlier_replicas = len(self.row.beside) - len(self.rivals)
+        return by_rivals + earlier_replicas * (self.row.needed + by_rivals)
 
     def check_nodes(self):
         row = self.row
@@ -187,7 +203,15 @@ class RowJudge:
                 assert any(WORDS_FOR_TAINTS.get(taint, taint) in nodes.trait for taint in taints)
         for nodes in row.too_small:
             for name in nodes.names:
-                assert any(resource in nodes.trait for resource in self.shape.amounts - self.sizes[name])
+                self.check_small_node(name, nodes.trait)
+
+    def check_small_node(self, name, trait):
+        lacking = self.shape.amounts - self.sizes[name]
+        unhealthy = int(self.sums.nodes[name]["status"]["capacity"].get(GPU, 0)) - self.sizes[name][GPU]
+        if 0 < lacking[GPU] <= unhealthy:
+            assert trait.startswith(f"{unhealthy} unhealthy GPU")
+        else:
+            assert any(resource in trait for resource in lacking)
 
     def check_figures(self):
         row = self.row
@@ -204,7 +228,7 @@ class RowJudge:
             assert row.needed == sum(shape.amounts[row.resource] for shape in self.shapes)
             return
         assert row.needed == len(self.shapes)
-        peers = [pod for pod in self.staying[self.horizon] if group_of(pod) in self.groups]
+        peers = [pod for pod in self.staying[Horizon.IF_EMPTY] if group_of(pod) in self.groups]
         assert row.placed == sum(node_of(pod) in self.usable for pod in peers)
         if row.unit is Unit.NODES:
             assert all(self.room_in(self.sizes[node]) == 1 for node in self.usable)

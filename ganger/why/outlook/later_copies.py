@@ -10,6 +10,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
 from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.log.events import ObjectGone, PodUpdated
+from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
@@ -132,6 +133,9 @@ def _jobs_required_for_quorum(case: Case) -> list[Ref]:
         return []
     bound = case.state.bound_pods_below(root.kind, root.key)
     siblings = dict.fromkeys(running_job_of(case, pod) for pod in bound)
+    if not siblings:
+        return []
+    incomplete = {running_job_of(case, pod) for pod in _pods_of_incomplete_groups(case.state, waiting)}
     required = []
     trial = case.trial()
     for sibling in siblings:
@@ -139,11 +143,21 @@ def _jobs_required_for_quorum(case: Case) -> list[Ref]:
             continue
         after_end = trial.fork()
         _end_pods(after_end, case.for_other_job(sibling).job.bound)
-        if _is_gated(after_end.state, waiting):
+        if sibling in incomplete or _is_gated(after_end.state, waiting):
             required.append(sibling)
         else:
             trial = after_end
     return required
+
+
+def _pods_of_incomplete_groups(state: State, waiting: Pod) -> Iterator[Pod]:
+    """Yield the bound Pods of each group in the tree of `waiting` that runs below its minimum."""
+    entity = state.entity_of(waiting)
+    if entity is None or entity.is_pod:
+        return
+    for branch in group_to_try_for(state, entity).walk_groups():
+        if not branch.has_minimum_running:
+            yield from state.bound_pods_below(branch.group.kind, branch.group.key)
 
 
 def _is_gated(state: State, pod: Pod) -> bool:

@@ -52,9 +52,13 @@ def group_of(pod: Manifest) -> str | None:
 
 
 class RoomSums:
-    """The nodes, Pods and groups among `objects`. No two groups may have the same name."""
+    """The nodes, Pods and groups among `objects`. No two groups may have the same name.
 
-    def __init__(self, objects: list[Manifest]) -> None:
+    The Pods `pinning` keep their groups in their domains even after they have ended.
+    """
+
+    def __init__(self, objects: list[Manifest], pinning: tuple[Manifest, ...] = ()) -> None:
+        self.pinning = pinning
         self.objects = objects
         self.nodes = {each["metadata"]["name"]: each for each in objects if each["kind"] == "Node"}
         self.groups = {each["metadata"]["name"]: each["spec"] for each in objects if "Group" in each["kind"]}
@@ -64,7 +68,7 @@ class RoomSums:
     def at(self, horizon: str) -> "RoomSums":
         """Return the cluster without the Pods that are gone at `horizon`."""
         gone = [pod for pod in self.bound if not self.stays(pod, horizon)]
-        return RoomSums([each for each in self.objects if each not in gone])
+        return RoomSums([each for each in self.objects if each not in gone], self.pinning)
 
     def stays(self, pod: Manifest, horizon: str) -> bool:
         """Return True if the Pod is there at `horizon`. A gang below its minimum cannot finish."""
@@ -124,11 +128,14 @@ class RoomSums:
         constraints = self.groups[group].get("schedulingConstraints")
         return constraints and constraints["topology"][0]["key"]
 
+    def pinning_nodes(self, group: str) -> list[str]:
+        return [node_of(pod) for pod in (*self.bound, *self.pinning) if group in self.path(group_of(pod))]
+
     def open_domains(self, group: str, nodes: Nodes) -> dict[str, Nodes]:
         """Return the domains that the group may choose. Its running members have chosen already."""
         if not (key := self.topology_key(group)):
             return {"": nodes}
-        chosen = {self.label(node, key) for node in map(node_of, self.members(group)) if node}
+        chosen = {self.label(node, key) for node in self.pinning_nodes(group)}
         return {name: inside for name, inside in self.domains(key, nodes).items() if chosen <= {name}}
 
     def can_start(self, group: str, asked: str) -> bool:

@@ -1,6 +1,7 @@
 """The room on each node: now, at best, and if it were empty. Arrays have one element for each node."""
 
 from collections.abc import Iterable, Sequence
+from functools import cached_property
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -55,6 +56,11 @@ class NodeCapacity:
     @property
     def known_horizons(self) -> list[Horizon]:
         return [each for each in Horizon if each is not Horizon.AT_BEST or self._at_best is not None]
+
+    @cached_property
+    def without_own_pods(self) -> "NodeCapacity":
+        """The capacity in which an empty node has only its daemons."""
+        return NodeCapacity(self._now, daemons=self.daemons)
 
     def access(self, shape: PodShape) -> NodeAccess:
         sizeless = replace(shape, requests=())

@@ -97,9 +97,11 @@ class GapFinder:
     def _gap_in_sum(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
         """Find a gap of all Pods together, regardless of topology."""
         needs = self._needs_of(demand)
-        if gap := self._gap_of_needs(needs.by_kind, horizon, nodes):
-            return gap
-        gaps = (self._gap_of_needs([need], horizon, nodes) for need in needs.combined)
+        gap = self._gap_of_needs(needs.by_kind, horizon, nodes)
+        return gap or self._first_gap(needs.combined, horizon, nodes)
+
+    def _first_gap(self, needs: Sequence[Need], horizon: Horizon, nodes: Rows) -> Gap | None:
+        gaps = (self._gap_of_needs([need], horizon, nodes) for need in needs)
         return next(filter(None, gaps), None)
 
     def _gap_of_needs(self, needs: Sequence[Need], horizon: Horizon, nodes: Rows) -> Gap | None:
@@ -116,9 +118,10 @@ class GapFinder:
     ) -> Gap | None:
         """Find whether the domains have room for too few of `groups`, each at least as large as `demand`."""
         needs = self._needs_of(demand).by_kind
+        combined = self._needs_of(demand).combined
 
         def count_groups(when: Horizon, inside: Rows) -> int:
-            return min(need.room(self._capacity, when, inside) // need.number for need in needs)
+            return min(need.count_copies(self._capacity, when, inside) for need in (*needs, *combined))
 
         fitting: list[str] = []
         gaps = {}
@@ -130,8 +133,9 @@ class GapFinder:
                 return None
             fitting += [name] * count
             most_in_one_domain = max(most_in_one_domain, count_groups(Horizon.IF_EMPTY, inside))
-            next_group = [need._replace(taken=count * need.number, beside=groups[:count]) for need in needs]
-            gap = self._gap_of_needs(next_group, horizon, inside)
+            earlier = groups[:count]
+            gap = self._gap_of_needs([need.after(earlier) for need in needs], horizon, inside)
+            gap = gap or self._first_gap([need.after(earlier) for need in combined], horizon, inside)
             assert gap is not None
             gaps[name] = gap
             is_never_enough = count_groups(_later(horizon), inside) <= count
@@ -169,7 +173,7 @@ class GapFinder:
 
     def _rank(self, demand: Demand, gap: Gap, nodes: Rows, *, is_never_enough: bool) -> _DomainRank:
         needs = self._needs_of(demand).by_kind
-        has_nodes = all(need.room(self._capacity, Horizon.IF_EMPTY, nodes) for need in needs)
+        has_nodes = all(need.room(self._capacity.without_own_pods, Horizon.IF_EMPTY, nodes) for need in needs)
         is_awaited = self._awaited is not None and self._awaited[nodes].any()
         return _DomainRank(is_never_enough, not has_nodes, gap.size, not is_awaited)
 

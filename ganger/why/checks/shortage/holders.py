@@ -1,8 +1,9 @@
 """Finds the jobs whose Pods take the room that a row of a shortage lacks."""
 
 from collections.abc import Collection, Hashable
+from functools import cached_property
 from itertools import compress, islice
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -22,6 +23,9 @@ from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS
 from ganger.why.checks.awaited.stalled_jobs import job_exists
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of
 from ganger.why.checks.shortage.needs import Need
+
+_MAX_COMBINED_PODS: Final = 6
+"""On a node with more Pods, each of them is taken to matter."""
 
 
 class Occupants(NamedTuple):
@@ -61,13 +65,16 @@ def find_holders(
         False: _contested_nodes(capacity, need, row, horizon, Horizon.AT_BEST),
         True: _contested_nodes(capacity, need, row, Horizon.AT_BEST, Horizon.IF_EMPTY),
     }
+    pods_by_job = _pods_by_job(case, capacity, row)
+    shares = _NodeShares(occupants, capacity, need, horizon, pods_by_job)
     holders = []
-    for job, pods in _pods_by_job(case, capacity, row).items():
+    for job, pods in pods_by_job.items():
         blocking = (
             (resource, pod)
             for resource in row.requests
             for pod in pods
             if request_of(pod.spec.shape, resource) and pod.node in contested[occupants.stays(pod)][resource]
+            if shares.can_decide(job, pod, resource)
         )
         for resource, pod in islice(blocking, 1):
             is_own = job == case.ref
@@ -104,6 +111,51 @@ def _is_service(case: Case, job: Ref) -> bool:
     if not job_exists(case, job):
         return False
     return not all(pod_will_end(case, pod) for pod in case.for_other_job(job).job.bound)
+
+
+class _NodeShares:
+    """What each job uses on each node. A small share can be irrelevant beside the large shares."""
+
+    def __init__(
+        self,
+        occupants: Occupants,
+        capacity: NodeCapacity,
+        need: Need,
+        horizon: Horizon,
+        pods_by_job: dict[Ref, list[Pod]],
+    ) -> None:
+        self._occupants = occupants
+        self._capacity = capacity
+        self._need = need
+        self._horizon = horizon
+        self._pods_by_job = pods_by_job
+
+    def can_decide(self, job: Ref, pod: Pod, resource: str) -> bool:
+        """Return True if the job's end frees `resource` for one more Pod, alone or after other ends."""
+        request = request_of(self._need.shape, resource)
+        if self._need.summed or request_of(pod.spec.shape, resource) >= request:
+            return True
+        node = str(pod.node)
+        if len(self._pods_by_node[node]) > _MAX_COMBINED_PODS:
+            return True
+        stays = self._occupants.stays
+        share = 0
+        totals = {int(self._capacity.free(resource, self._horizon)[self._capacity.columns.row[node]])}
+        for owner, other in self._pods_by_node[node]:
+            amount = request_of(other.spec.shape, resource)
+            if owner == job:
+                share += amount
+            elif stays(pod) or not stays(other):
+                totals |= {total + amount for total in totals}
+        return any((total + share) // request > total // request for total in totals)
+
+    @cached_property
+    def _pods_by_node(self) -> dict[str | None, list[tuple[Ref, Pod]]]:
+        by_node: dict[str | None, list[tuple[Ref, Pod]]] = {}
+        for job, pods in self._pods_by_job.items():
+            for pod in pods:
+                by_node.setdefault(pod.node, []).append((job, pod))
+        return by_node
 
 
 def _contested_nodes(

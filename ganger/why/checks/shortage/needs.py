@@ -45,6 +45,15 @@ class Need(NamedTuple):
     def room(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> int:
         return max(sum(self.room_per_node(capacity, horizon, nodes).tolist()) - self.taken, 0)
 
+    def count_copies(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> int:
+        """Count the groups with this need for which `nodes` have room."""
+        return int(sum(self.room_per_node(capacity, horizon, nodes).tolist())) // (self.number + self.taken)
+
+    def after(self, groups: tuple[GangPart, ...]) -> "Need":
+        """Return the need of one more group, beside `groups` that have the same need."""
+        taken = self.taken + len(groups) * (self.number + self.taken)
+        return self._replace(taken=taken, beside=(*groups, *self.beside))
+
 
 class GroupNeeds:
     """The needs of a group and of all groups below it."""

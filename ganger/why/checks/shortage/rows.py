@@ -61,7 +61,7 @@ class RowMaker:
             usable=self._names(self._usable),
             closed=tuple(self._closed_nodes()),
             too_small=tuple(self._small_nodes()),
-            in_use=self._count_nodes_in_use(placed),
+            in_use=self._count_nodes_in_use(),
             reserved=self._names(self._reserved_nodes),
             nearest=nearest,
             nearest_free=nearest_free,
@@ -155,11 +155,11 @@ class RowMaker:
                 amount = f"{limit} {format_amount_pair(resource, most, request)[0]}" if most else "no"
                 yield NodesWithTrait(self._names(small), "has", f"{amount} {resource} {remark}")
 
-    def _count_nodes_in_use(self, placed: AmountArray) -> int:
+    def _count_nodes_in_use(self) -> int:
         nodes = np.flatnonzero(self._usable & ~self._reserved_nodes)
         room = self._need.room_per_node(self._capacity, self._horizon, nodes)
-        if_empty = self._need.room_per_node(self._capacity, Horizon.IF_EMPTY, nodes)
-        return int(np.count_nonzero((room < if_empty) | (if_empty == 0) | (placed[nodes] > 0)))
+        if_empty = self._need.room_per_node(self._capacity.without_own_pods, Horizon.IF_EMPTY, nodes)
+        return int(np.count_nonzero(room < if_empty))
 
     @cached_property
     def _reserved_nodes(self) -> Mask:
