@@ -89,6 +89,8 @@ class NodeCapacity:
                 free = self._without_requests(self.after_daemons(resource), resource, self.own)
             else:
                 free = usage.free(usage.columns.column[resource])
+            if horizon is Horizon.AT_BEST:  # on that copy, a Job of the same tree may have run and ended
+                free = np.minimum(free, self.free(resource, Horizon.IF_EMPTY))
             self._free[resource, horizon] = np.maximum(free, 0)
         return self._free[resource, horizon]
 
