@@ -66,6 +66,8 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     parts: dict[GangPart, int]
     """How many of the Pods belong to each part of the job."""
     is_whole_job: bool
+    has_other_shapes: bool = False
+    """Whether Pods of other shapes must start together with these."""
     requests: dict[str, int]
     """What one Pod requests of the resources that limit the room, the scarcest first."""
     unit: Unit

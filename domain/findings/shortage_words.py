@@ -98,7 +98,7 @@ def _subject(shortage: NodeShortage, row: ShortageRow, verb: str) -> Phrase:
         return (by_count(row.needed, f"its next Pod {verb}", f"to run all its Pods at once, it {verb}"),)
     part, *others = row.parts
     need_counts_pods = row.unit is Unit.PODS and row.needed > 1 and bool(row.usable)
-    if not (part.name or row.is_whole_job or need_counts_pods):
+    if row.has_other_shapes and not (part.name or need_counts_pods or shortage.enclosing_group):
         count = row.parts[part] + (row.placed if shortage.horizon is Horizon.IF_EMPTY else 0)
         return (f"{count} of its Pods {by_count(count, verb, plural_verb)}",)
     if not part.name or (others and (row.is_whole_job or part.role_size)):

@@ -178,8 +178,10 @@ def _make_rows(
     for need in gap.needs[:_MAX_ROWS]:
         placed = {pod.key for pod_set in need.pod_sets for pod in pod_set.placed}
         has_other_pods = has_spare_pods or len(placed) < len(capacity.own)
-        is_whole_job = len(need.pod_sets) == len(demand.all_pod_sets) and not has_other_pods
+        has_other_shapes = len(need.pod_sets) < len(demand.all_pod_sets)
+        is_whole_job = not (has_other_shapes or has_other_pods)
         row = RowMaker(capacity, need, gap.nodes, horizon).make_row(is_whole_job=is_whole_job)
+        row = replace(row, has_other_shapes=has_other_shapes)
         if gap.topology and gap.topology[-1].domain is None:
             nodes = (capacity.columns.facts[capacity.columns.row[name]] for name in row.usable)
             domains = {node.labels.get(gap.topology[-1].key) for node in nodes}
