@@ -55,7 +55,8 @@ def count_outcomes(cluster: Cluster) -> Counter[str]:
         kind, _, key = gang.partition("/")
         told = why(cluster, kind_named(kind), key, position=moment.position, budget=SearchBudget(None))
         seen["pairs"] += 1
-        if (wait := told.would_help[0]).change.startswith("wait for the end of"):
+        wait = told.would_help[0]
+        if wait.is_wait_for_jobs and wait.subjects and wait.open_ended is not True:
             seen["named"] += 1
             for name, head in (("quiet", moment.position), ("busy", cluster.state.position)):
                 seen[name] += _starts_after(cluster, moment, head, gang, wait.subjects)

@@ -126,6 +126,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     `suspends` means that Kueue stops the Pods of `evicts`, by suspending their jobs.
 
     `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
+    `drops_absent_label` means that it removes a selector which no node matches.
     A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
@@ -152,6 +153,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     stops_no_work: bool = False
     is_exact_repair: bool = False
     misplaces: bool = False
+    drops_absent_label: bool = False
     suspends: bool = False
     then_waits: bool = False
     is_open_ended: bool = False

@@ -41,14 +41,18 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
     can_wait = any(each.kind == Fix.WAIT_FOR_JOBS for each in every)
     has_idle_nodes = can_wait and any(each.proved and harm_of(each) is Harm.GIVES_UP for each in every)
     is_mistake = any(each.kind.harm is Harm.AS_MEANT and (each.proved or each.then_waits) for each in every)
+    may_get_new_nodes = any(each.code == Code.SCHEDULING_NODE_COMING for each in findings)
     ranked = []
     for finding in findings:
         for each in finding.remedies:
             harm = _harm_as_repair(finding, each) if needs_repair else harm_of(each)
+            if each.drops_absent_label and may_get_new_nodes:
+                harm = Harm.WRONG_HARDWARE  # the job may be meant for a pool that is scaled to zero
             shrinks = FEWER_MEMBERS_KINDS if needs_repair else _SHRINKING_KINDS
             gives_up = harm is Harm.GIVES_UP or (needs_repair and each.kind is Fix.DROP_GROUPS)
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
-            is_detail |= each.misplaces or _stops_work_but_rivals_gain(each)
+            is_detail |= each.misplaces and not each.drops_absent_label
+            is_detail |= _stops_work_but_rivals_gain(each)
             is_detail |= finding.is_about_capacity and not gives_up and each.kind.includes(*shrinks)
             is_detail |= is_mistake and (harm is Harm.OTHER_NODES or each.kind is Fix.USE_OTHER_NODES)
             is_detail |= can_wait and _stops_running_work(each) and each.kind != Fix.WAIT_FOR_JOBS

@@ -39,4 +39,4 @@ def test_finding_code_literals_occur_only_in_checks_and_lack_a_constant():
 
 
 def test_each_code_constant_belongs_to_a_check_or_the_runner():
-    assert DECLARED - OF_CHECKS == OF_RUNNER
+    assert {*OF_RUNNER, Code.SCHEDULING_REPORTED} == DECLARED - OF_CHECKS

@@ -40,14 +40,6 @@ class FreeRoom:
             for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
                 self.add_free_amount(str(pod.node), resource, -times * int(amount))
 
-    def take_fullest_node(self, pod: Pod) -> str:
-        """Use the room for `pod` on the node where the fewest such Pods fit; return its name, or nothing."""
-        fits, _ = next(self._fit_counts_per_node({pod.spec.shape: max(self._free_per_node(PODS))}, None))
-        _, node = min(((fits[row], self._usage.names[row]) for row in np.flatnonzero(fits)), default=(0, ""))
-        for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
-            self.add_free_amount(node, resource, -int(amount))
-        return node
-
     def exclude_nodes(self, nodes: Iterable[str]) -> None:
         self._free_per_node(PODS)[[self._rows[node] for node in nodes]] = 0
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
+from ganger.advising.not_judged import RESOURCE_CLAIMS, UNREAD_NODES, UNREAD_PODS, VOLUMES
 from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
@@ -21,6 +21,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
+from ganger.why.checks.common.program_logs import component_for_stage, read_program_log_remedy
 from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.checks.started import has_started
 
@@ -99,10 +100,22 @@ def _quoted_refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     summary = (*pods, f" by {quote.by}") if pods else (f"{quote.by} refuses it",)
     reasons = sanitized_reasons(quote.message, unit.pods)
     says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
-    return replace(
-        _reported_cause_finding(doubt.stage, summary, (f"{quote.by} {says}",), _next_step_text(reasons)),
-        said=quote,
+    finding = _reported_cause_finding(doubt.stage, summary, (f"{quote.by} {says}",), _next_step_text(reasons))
+    finding = replace(finding, said=quote)
+    opinion = unit.dry_run.opinion
+    has_read_all = {UNREAD_NODES, UNREAD_PODS, VOLUMES, RESOURCE_CLAIMS}.isdisjoint(doubt.not_judged)
+    if opinion is None or not has_read_all or not _fits_with_no_specific_doubt(case):
+        return finding
+    fit = (f"but {opinion.fitting_pods_text}, by the rules that ganger models",)
+    finding = replace(finding, clauses=(*finding.clauses, fit))
+    if not reasons:
+        return finding
+    # The objects contradict its reasons, so advice that follows from these reasons would not help.
+    scheduler = component_for_stage(case, Stage.SCHEDULING)
+    read_log = read_program_log_remedy(
+        case, scheduler, after="; if its view of the nodes is outdated, restart it"
     )
+    return replace(finding, remedies=(read_log,))
 
 
 def _next_step_text(reasons: Sequence[str]) -> str:

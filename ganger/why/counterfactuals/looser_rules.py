@@ -33,8 +33,24 @@ def search_constraint_to_drop(context: SearchContext, prover: Prover) -> Iterato
     for candidate, as_it_was in (*_drop_topology_remedies(context), *_drop_pod_rule_remedies(context)):
         proved = prover.prove(candidate)
         if proved is not None and not prover.job_starts_after(as_it_was):
-            yield proved
+            yield _with_absent_labels_noted(context, proved)
             return
+
+
+def _with_absent_labels_noted(context: SearchContext, remedy: Remedy) -> Remedy:
+    """Mark a remedy that drops the node selector or affinity of Pods which select no node.
+
+    A key that no node has does not tell one pool from another, so its removal misplaces no Pod.
+    """
+    if remedy.kind != Fix.DROP_PLACEMENT or not remedy.pods:
+        return remedy
+    nodes = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
+    differences = list(filter(None, (find_unmet_node_labels(shape, nodes) for shape in context.shapes)))
+    if not differences:
+        return remedy
+    keys = {wanted.key for each in differences for wanted in (*each.lacked, *each.met)}
+    chooses_among_nodes = any(key in node.labels for node in nodes for key in keys)
+    return replace(remedy, drops_absent_label=True, misplaces=remedy.misplaces and chooses_among_nodes)
 
 
 def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
@@ -179,7 +195,7 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     pods = [pod for pod in context.waiting_pods if pod.spec.shape in shapes]
     edits = (context.recreate_pods_edit(pods, partial(_replace_node_requirements, changes)),)
     if (proved := prover.prove(remedy_naming_pods(replace(remedy, edits=edits), pods))) is not None:
-        yield proved
+        yield _with_absent_labels_noted(context, proved)
 
 
 def _replace_node_requirements(changes: Mapping[Requirement, Requirement | None], pod: Manifest) -> None:

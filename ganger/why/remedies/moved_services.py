@@ -1,21 +1,22 @@
 """The remedy that moves a few Pods of services out of a job's way, to nodes that it names."""
 
+from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
-from ganger.domain.findings.edits import DeleteObject, Edit, PutObject
+from ganger.domain.errors import Refused
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
-from ganger.why.counterfactuals.rivals import needs_only_resources
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.trial.trial import Trial
 
 _MOST_MOVED: Final = 2
 
@@ -42,9 +43,9 @@ def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: Sear
     keys = minimal_subset([key for _, key in every], lambda some: bool(nodes_of_job_without(some)))
     if not (pods := [case.state.pods[key] for key in keys]) or case.state.has_claims(pods):
         return None
-    (room := FreeRoom(case.state)).exclude_nodes(nodes_of_job_without(keys))
-    targets = [room.take_fullest_node(pod) if needs_only_resources(case.state, pod) else "" for pod in pods]
-    if not all(targets):
+    budget.spend()
+    targets = _schedule_elsewhere(case, pods, nodes_of_job_without(keys))
+    if targets is None:
         return None
     sources = first_few(sorted({str(pod.node) for pod in pods}))
     return Remedy(
@@ -59,7 +60,39 @@ def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: Sear
     )
 
 
-def _move_edits(case: Case, pod: Pod, node: str) -> tuple[Edit, Edit]:
+def _schedule_elsewhere(case: Case, pods: Sequence[Pod], nodes_of_job: set[str]) -> list[str] | None:
+    """Return the node that the scheduler gives to each Pod, outside `nodes_of_job`; None if one gets none."""
+    trial = case.trial()
+    targets = []
+    try:
+        trial.edit([ChangeObject(NODE.name, node, _cordon) for node in sorted(nodes_of_job)])
+        for pod in pods:
+            trial.edit(_move_edits(case, pod, None), at_once=True)
+            target = _node_chosen_for(trial, pod.key)
+            if target is None or target in nodes_of_job:  # a Pod can tolerate the cordon
+                return None
+            trial.edit(_move_edits(case, pod, target), at_once=True)
+            targets.append(target)
+    except Refused:  # the API server would not create the Pod again
+        return None
+    return targets
+
+
+def _node_chosen_for(trial: Trial, key: str) -> str | None:
+    entity = trial.state.entity_of(trial.state.pods[key])
+    if entity is None or entity.gate is not None:
+        return None
+    return next((each.node for each in trial.decide(entity).bindings if each.pod == key), None)
+
+
+def _cordon(node: Manifest) -> None:
+    node.setdefault("spec", {})["unschedulable"] = True
+
+
+def _move_edits(case: Case, pod: Pod, node: str | None) -> tuple[Edit, Edit]:
+    """Return the edits that create `pod` again on `node`, or with None as a pending Pod."""
     manifest = as_user_manifest(dict(case.manifests_at([pod.manifest])[pod.manifest]))
-    manifest["spec"]["nodeName"] = node
+    manifest["spec"].pop("nodeName", None)
+    if node is not None:
+        manifest["spec"]["nodeName"] = node
     return DeleteObject(POD.name, pod.key), PutObject(manifest)

@@ -15,14 +15,16 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.quota_users import wait_for_jobs_remedy
+from ganger.why.checks.awaited.quota_users import describe_wait, wait_for_jobs_remedy
 from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.trials import minimal_subset
-from ganger.why.outlook.later_copies import users_of_nodes
+from ganger.why.outlook.competing_jobs import job_of_queried_object
+from ganger.why.outlook.later_copies import jobs_required_by_affinity, users_of_nodes
+from ganger.why.outlook.prospect import findings_left_for_job_alone
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import verify_against_other_stages, verify_remedy
@@ -46,12 +48,29 @@ def search_wait_remedy(case: Case, findings: Sequence[Finding], budget: SearchBu
         if verify_remedy(case, findings, replace(own, edits=edits), budget).proved:
             return own
     if (wait := _wait_for_jobs_remedy(case, findings, budget)) is not None and not wait.remains:
-        return wait
+        side_effects = wait.phrase
+        return replace(wait, phrase=(*_describe_tested_wait(case, findings, wait), *side_effects))
     runs_in_turn = case.job.bound and case.job.pods_need_each_other is None
     kind = (
         Fix.WAIT if findings[0].code == Code.SCHEDULING_NO_SCALE_UP else Fix.WAIT_FOR_JOBS
     )  # after its cure
     return Remedy(kind=kind, phrase=(_IN_TURN,)) if runs_in_turn else None
+
+
+def _describe_tested_wait(case: Case, findings: Sequence[Finding], wait: Remedy) -> Phrase:
+    def may_be_enough(jobs: Sequence[Ref]) -> bool:
+        after = dataclasses.replace(case, level=0).after_edits(wait_for_jobs_remedy(case, jobs).edits)
+        return after is None or not any(
+            each.needs_change for each in findings_left_for_job_alone(after, findings)
+        )
+
+    spared = {
+        job_of_queried_object(case),
+        *(part.ref for part in case.job.parts),
+        *jobs_required_by_affinity(case),
+    }
+    ending = [job for job in users_of_nodes(case).ending if job not in spared]
+    return describe_wait([Ref.parse(each) for each in wait.subjects], ending, may_be_enough)
 
 
 def _jobs_freeing_quota(case: Case, findings: Sequence[Finding]) -> tuple[Ref, ...]:

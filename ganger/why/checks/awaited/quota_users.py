@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.wording import by_count
 from ganger.why.case.case import Case
@@ -15,6 +15,8 @@ from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end, job
 from ganger.why.counterfactuals.trials import minimal_subset
 
 MAX_EXAMINED_JOBS: Final = 100
+_MOST_AWAITED_TESTED: Final = 3
+_MOST_ENDED_IN_TEST: Final = 20
 
 
 def should_examine_other_jobs(case: Case) -> bool:
@@ -45,7 +47,9 @@ def with_quota_user_advice(
         awaited = min(
             choices, key=lambda some: (max(map(ends.__getitem__, some)), sum(map(gpus.__getitem__, some)))
         )
-        return replace(finding, remedies=(wait_for_jobs_remedy(case, awaited), *finding.remedies))
+        phrase = describe_wait(awaited, list(pods), is_enough)
+        wait = replace(wait_for_jobs_remedy(case, awaited), phrase=phrase)
+        return replace(finding, remedies=(wait, *finding.remedies))
     views = (case.for_other_job(job).job for job in jobs if job_exists(case, job))
     lasting = [each.ref for each in views if not all(pod_will_end(case, pod) for pod in each.bound)]
     if not lasting or not is_enough(jobs):
@@ -55,10 +59,35 @@ def with_quota_user_advice(
     return replace(finding, clauses=clauses)
 
 
+def describe_wait(
+    awaited: Sequence[Ref], ending: Sequence[Ref], is_enough: Callable[[Sequence[Ref]], bool]
+) -> Phrase:
+    """Return the advice to wait. The `awaited` jobs are an example, unless no other `ending` job would do."""
+    names = join_first_few((job,) for job in awaited)
+    if _are_all_required(awaited, ending, is_enough):
+        return ("wait for the end of ", *names)
+    if len(awaited) == 1:
+        return ("wait until running jobs end, for example ", *names)
+    return (f"wait until running jobs end, for example these {len(awaited)}: ", *names)
+
+
+def _are_all_required(
+    awaited: Sequence[Ref], ending: Sequence[Ref], is_enough: Callable[[Sequence[Ref]], bool]
+) -> bool:
+    """Return True if each awaited job must end, even if all others do. False if that takes long to test."""
+    if set(ending) <= set(awaited):
+        return True
+    if len(awaited) > _MOST_AWAITED_TESTED or len(ending) > _MOST_ENDED_IN_TEST:
+        return False
+    every_job = dict.fromkeys((*awaited, *ending))
+    return not any(is_enough([job for job in every_job if job != spared]) for spared in awaited)
+
+
 def wait_for_jobs_remedy(case: Case, jobs: Sequence[Ref]) -> Remedy:
+    """Return the end of `jobs` as a remedy to test. `describe_wait` words it once the jobs are chosen."""
     return Remedy(
         kind=Fix.WAIT_FOR_JOBS,
-        phrase=("wait for the end of ", *join_first_few((job,) for job in jobs)),
+        phrase=(),
         edits=edits_simulating_job_end(case, jobs),
         subjects=tuple(job.subject for job in jobs),
     )

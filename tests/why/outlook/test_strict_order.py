@@ -1,0 +1,33 @@
+"""The head of a `StrictFIFO` queue with 16 GPUs, before a job that needs 4 GPUs."""
+
+import pytest
+
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.outlook.later_copies import copy_after_running_jobs
+from ganger.why.outlook.strict_order import blocking_workload
+from support.questions.asking import case_of, named_case
+
+
+@pytest.mark.parametrize(
+    ("pods_of_8_gpus", "lacks_nodes", "blocks"),
+    [
+        pytest.param(2, False, False, id="it starts and ends"),
+        pytest.param(3, False, True, id="it never gets quota"),
+        pytest.param(2, True, True, id="it takes all quota and never runs"),
+        pytest.param(1, True, False, id="it never runs but leaves enough quota"),
+    ],
+)
+def test_head_blocks_only_if_the_job_never_gets_quota(pods_of_8_gpus, lacks_nodes, blocks):
+    objects = named_case("strict-head-of-line")
+    by_name = {each["metadata"]["name"]: each for each in objects}
+    by_name["big"]["spec"].update(parallelism=pods_of_8_gpus, completions=pods_of_8_gpus)
+    head = by_name["job-big-c1e38"]
+    head["spec"]["podSets"][0]["count"] = pods_of_8_gpus
+    del head["status"]["resourceRequests"]
+    with case_of(objects, "Job/n07/train") as case:
+        blocker = blocking_workload(
+            queued_workload(case),
+            copy_after_running_jobs(case),
+            is_stuck=lambda other: lacks_nodes and other.ref.name == "big",
+        )
+    assert blocker == ("n07/job-big-c1e38" if blocks else None)
