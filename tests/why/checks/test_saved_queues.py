@@ -35,7 +35,11 @@ CAUSES = {
     "kai-mig-counts": (FIT, "used by Job old (3)", "from 4 to 5"),
     "kai-queue-in-other-shard": ("Deployment/serve/decode", "has no label", "node-pool=h-pool on its Pods"),
     "missing-queue": (TRAIN, "Queue reserch does not exist", "create Queue reserch"),
-    "share-used": (TRAIN, "Queue ads uses 32 nvidia.com/gpu with a share of 16", "wait for the end of"),
+    "share-used": (
+        TRAIN,
+        "Queue ads uses 32 nvidia.com/gpu with a share of 16",
+        "wait until running jobs end",
+    ),
     "stale-inqueue": (TRAIN, "the cluster may use 38 nvidia.com/gpu", "delete PodGroup leftover1, if"),
     "stale-inqueue-queue": (TRAIN, "without Pods", "delete PodGroup leftover, if"),
     "min-above-replicas": (TRAIN, "2 of 4", "lower minMember of PodGroup train from 4 to 2"),
