@@ -17,10 +17,21 @@ AWAY_FROM_WEB = {
 }
 
 
+def with_gpus(count):
+    gpus = {"nvidia.com/gpu": str(count)}
+    return [
+        {"name": "main", "image": "i", "resources": {"requests": {"cpu": str(count), **gpus}, "limits": gpus}}
+    ]
+
+
 @pytest.mark.parametrize(("barred", "targets"), [("a", ["b"]), ("b", ["a"]), ("ab", [])])
 def test_target_respects_the_anti_affinity_of_its_other_pods(barred, targets):
-    objects = [node("n"), *service("web", 2), *waiting_job("train", 8)]
-    objects += [node(name, cpu="4", labels={HOST: name}) for name in "ab"]
+    objects = [
+        node("n", gpu=8),
+        *service("web", 2, containers=with_gpus(2)),
+        *waiting_job("train", 8, containers=with_gpus(8)),
+    ]
+    objects += [node(name, gpu=4, labels={HOST: name}) for name in "ab"]
     for name in barred:
         objects += service(f"db-{name}", 1, name, affinity=AWAY_FROM_WEB)
     moves = [
