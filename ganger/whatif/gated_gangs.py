@@ -4,10 +4,11 @@ from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Final
 
+from ganger.domain.findings.phrase import Ref
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.why.trial.dry_run_scheduler import DryRunScheduler
-from ganger.why.trial.unknown_room import unknown_room_reason
+from ganger.why.case.case import Case
+from ganger.why.case.room_once_admitted import dry_run_once_admitted, unknown_room_reason
 from ganger.why.waiting.observed_queue import gated_gangs
 
 _MAX_GANGS: Final = 100
@@ -57,9 +58,10 @@ def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = (
 
 def _fit_text_and_unknown_reason(fork: Fork, subject: str) -> tuple[str, str]:
     """Return two texts: where the group's Pods fit, and why that is unknown. Each may be empty."""
-    group = fork.state.group_of(subject)
-    assert group is not None
-    scheduler = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
-    opinion = scheduler.decision_on(fork.state)
-    unknown = unknown_room_reason(fork.cluster, fork.state, group, opinion)
-    return "" if unknown or opinion is None or opinion.refuses else opinion.fitting_pods_text, unknown
+    case = Case(fork.cluster, fork.state, fork.clock.now(), Ref.parse(subject))
+    opinion = dry_run_once_admitted(case).opinion
+    if unknown := unknown_room_reason(case, opinion):
+        return "", unknown.text
+    if opinion is None or opinion.refuses:
+        return "", ""
+    return opinion.fitting_pods_text, ""

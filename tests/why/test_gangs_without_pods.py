@@ -17,8 +17,8 @@ from ganger.domain.kube.kinds import POD_GROUP
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.whatif.whatif import whatif
+from ganger.why.case.room_once_admitted import describe_total_shortage
 from ganger.why.question import why
-from ganger.why.trial.unknown_room import describe_total_shortage
 from ganger.why.waiting.queue import queue_listing_of
 from support.commands.odd_input import paths
 from support.objects import devices, volumes
@@ -121,7 +121,7 @@ LOCAL = [
     *({**volumes.volume(name, "local"), "status": {"phase": "Available"}} for name in "ab"),
 ]
 FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by the rules that ganger models, but its"
-VOLUME = f"{FITS_BUT} ephemeral volume v"
+VOLUME = f"{FITS_BUT} volume v"
 
 
 @pytest.mark.slow(one_in=3)

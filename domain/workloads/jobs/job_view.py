@@ -105,8 +105,8 @@ def _is_shared_with_other_jobs(state: State, job: JobView, root: Group) -> bool:
         return True
     if root.foreign or root.subject == job.ref.subject or job.missing or not job.pods:
         return False
-    has_empty_group = not {pod.group for pod in job.pods}.issuperset(leaves)
-    return has_empty_group  # its Pods come from another job
+    # A group without Pods will get them from another job.
+    return not {pod.group for pod in job.pods}.issuperset(leaves)
 
 
 def _view_of_job(state: State, node: JobNode) -> JobView:

@@ -43,7 +43,7 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
             status = replace(status, verdict=VerdictKind.PARTLY_SCHEDULED)
         status = _with_non_scheduling_cause_note(case, status, analysis, findings)
     elif not unit.is_scheduled_by_ganger:
-        status = _status_for_other_scheduler(unit, status, findings)
+        status = _status_for_other_scheduler(case, unit, status, findings)
         # Its scheduler takes no refusal back.
         if chosen := first_finding_with_code(findings, Code.BINDING_WAITS_FOR_BINDER):
             verdict = VerdictKind.WAITING_ON_BINDING
@@ -83,7 +83,7 @@ def _with_non_scheduling_cause_note(
 
 
 def _status_for_other_scheduler(
-    unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
+    case: Case, unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
 ) -> SchedulingStatus:
     """Return the status of Pods that wait for another scheduler or for a queue."""
     reported = unit.reported
@@ -104,7 +104,7 @@ def _status_for_other_scheduler(
         status = replace(status, scheduler=scheduler, attempts=max(status.attempts, words.attempts))
     match unit.scheduling_state:
         case SchedulingState.NOT_ADMITTED:
-            return _not_admitted_status(unit, status, findings)
+            return _not_admitted_status(case, unit, status, findings)
         case SchedulingState.REFUSED:
             return _refused_status(unit, status)
         case SchedulingState.GATED if (gate := reported.missing_resource_claim_gate) is not None:
@@ -117,7 +117,7 @@ def _status_for_other_scheduler(
 
 
 def _not_admitted_status(
-    unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
+    case: Case, unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
 ) -> SchedulingStatus:
     """Return the status of a job that a queue gates. Only the queue may remove its scheduling gates."""
     system, quorum = unit.reported.gating_system, status.quorum
@@ -141,15 +141,16 @@ def _not_admitted_status(
             (f"{count_noun(running, 'member')} running",) if running else (),
             *(given_up.clauses if given_up else [(f"it waits for {system.system}",)]),
         ),
-        cause=_not_admitted_cause(unit, findings),
+        cause=_not_admitted_cause(case, unit, findings),
         hold=Gate(plugin=system.system, text=message),
         woken_by=(),
         quorum=quorum,
     )
 
 
-def _not_admitted_cause(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
+def _not_admitted_cause(case: Case, unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
     from ganger.domain.workloads.gang_systems.missing_quota import parse_missing_quota
+    from ganger.why.case.room_once_admitted import dry_run_once_admitted
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
     quota, room = (
@@ -160,9 +161,10 @@ def _not_admitted_cause(unit: SchedulingUnit, findings: Sequence[Finding]) -> Ro
         return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.facts, resource=lacking[0].resource)
     if room is None or room.status is not Effect.BLOCKS:
         return unit.analysis.cause
-    if unit.dry_run.opinion is None:
+    dry_run = dry_run_once_admitted(case)
+    if dry_run.opinion is None:
         return RootCause(kind=CauseKind.RESOURCES, path=path, clauses=room.facts)
-    return unit.dry_run.refusal_analysis.cause
+    return dry_run.refusal_analysis.cause
 
 
 def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:

@@ -27,7 +27,7 @@ from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.detail_levels import add_repeated_details
 from ganger.why.explaining.explain import explain
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt
-from ganger.why.trial.dry_run_scheduler import DryRunDecision, DryRunScheduler, SharedStateCopy
+from ganger.why.trial.dry_run_scheduler import Admission, DryRunDecision, DryRunScheduler, SharedStateCopy
 
 
 class UnknownReason(NamedTuple):
@@ -41,16 +41,22 @@ class DryRunCycle:
     """A simulated scheduling cycle for pending Pods, which binds nothing. `level` is the detail level."""
 
     def __init__(
-        self, unit: PendingPods, reported: SchedulerReports, level: int, shared: SharedStateCopy | None
+        self,
+        unit: PendingPods,
+        reported: SchedulerReports,
+        level: int,
+        shared: SharedStateCopy | None,
+        admit: Admission | None = None,
     ) -> None:
         self.unit, self.reported, self._level, self._shared = unit, reported, level, shared
         self.cluster, self.state, self.group = unit.cluster, unit.state, unit.group
+        self._admit = admit
 
     @cached_property
     def _scheduler(self) -> DryRunScheduler:
         if self.reported.gating_system is not None and self.group is not None:
             return DryRunScheduler(
-                self.cluster, self.group.subject, self.unit.now, admitted=True, made=self.unit.trial.made
+                self.cluster, self.group.subject, self.unit.now, admit=self._admit, made=self.unit.trial.made
             )
         single = (
             self.state.is_observe_only
@@ -69,7 +75,7 @@ class DryRunCycle:
 
     @cached_property
     def opinion(self) -> DryRunDecision | None:
-        """Return ganger's own decision on the Pods, ignoring queue admission; None if they are gated."""
+        """Return ganger's own decision on the Pods; None if they are gated."""
         return self._scheduler.decision_on(self.state)
 
     @cached_property
@@ -168,7 +174,8 @@ class DryRunCycle:
         )
 
     def _analyze_opinion(self, opinion: DryRunDecision) -> Analysis:
-        kind, key = self._scheduler.subject.split("/", 1)
+        subject = opinion.decision.attempt.entity if self._admit else self._scheduler.subject
+        kind, key = subject.split("/", 1)
         unread = PastCluster(self.cluster, self.state, self.unit.now).unread_nodes_of(self.unit.record)
         analysis = explain(
             opinion.after,

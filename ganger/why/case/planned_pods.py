@@ -312,6 +312,10 @@ class _JobPlanner:
             return ""
         if len(self._leaves) > 1 and self._must_preserve_groups():
             return "it is not known which of its groups the missing Pods will join"
+        if not self._job.missing and list(roles) == self._roles_from_group():
+            return unplannable_sets_reason(
+                [(f"spec.podSets[{index}]", pods) for index, (_, pods) in enumerate(sets)]
+            )
         return unplannable_sets_reason([(".".join(map(str, role.path[:-1])), pods) for role, pods in sets])
 
     def _must_preserve_groups(self) -> bool:

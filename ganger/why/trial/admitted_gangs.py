@@ -1,4 +1,4 @@
-"""An observed cluster as it would be if another system admitted a gang that it gates.
+"""The Pods that a gang will have once another system admits it, and whether they can be planned.
 
 Some systems create the Pods of a gang only then, others give them a scheduling gate. Whether
 there is room for the gang can be asked all the same.
@@ -6,7 +6,6 @@ there is room for the gang can be asked all the same.
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import count, islice
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -19,10 +18,10 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_cl
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Payload, PodGroupUpdated, PodUpdated
+from ganger.domain.log.events import PodGroupUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
-from ganger.why.trial.planned_claims import PlannedClaims, count_claims_per_pod
+from ganger.why.trial.planned_claims import count_claims_per_pod
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -37,29 +36,6 @@ _IRRELEVANT_FIELDS: Final = re.compile(
 )
 """Fields which a Pod must have, but which do not decide whether it fits. Older logs lack the CSI driver."""
 ALL_ROLES: Final = ""
-
-
-def assume_admitted(trial: Trial, group: Group) -> Trial:
-    """Change `trial` so that `group` has all its Pods, none of them gated. Returns `trial`."""
-    state = trial.state
-    waiting = [
-        state.pods[pod]
-        for leaf in state.leaf_group_keys(group.kind, group.key)
-        for pod in state.members_of(leaf).gated
-    ]
-    if waiting:
-        manifests = trial.manifests_at(pod.manifest for pod in waiting)
-        return trial.apply_events(
-            [
-                PodUpdated(
-                    key=pod.key,
-                    group=pod.group,
-                    object=_encode_manifest(_without_gates(manifests[pod.manifest])),
-                )
-                for pod in waiting
-            ],
-        )
-    return trial.apply_events(_planned_pod_events(trial, group))
 
 
 def assume_basic_policy(trial: Trial, group: Group) -> Trial:
@@ -108,21 +84,6 @@ def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> st
     return "" if number else "it asks for no Pods"
 
 
-def unjudged_volume_clauses(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
-    """Yield a clause for each ephemeral volume that is left out when the group's Pods are simulated."""
-    for pods in _planned_pod_sets(cluster, state, group):
-        for name, why in PlannedClaims(
-            Trial(cluster, state, 0), group.namespace, pods["spec"]
-        ).left_out.items():
-            yield f"its ephemeral volume {name} {why}"
-
-
-def _planned_pod_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
-    if not _is_without_pods(state, group) or unplannable_group_reason(cluster, state, group):
-        return []
-    return list(cluster.manifest_at(group.manifest)["spec"]["podSets"])
-
-
 def _is_without_pods(state: State, group: Group) -> bool:
     return group.kind == POD_GROUP and not state.members_of(group.key).created_count
 
@@ -151,34 +112,6 @@ def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
     return pod
 
 
-def _planned_pod_events(trial: Trial, group: Group) -> Iterator[Payload]:
-    """Yield events that add the Pods of an empty PodGroup and their claims, and set its priority."""
-    state = trial.state
-    sets = _planned_pod_sets(trial.cluster, state, group)
-    if not sets:
-        return
-    manifest = trial.manifest_at(group.manifest)
-    spec = manifest["spec"]
-    priorities = [resolve_pod_priority(state, pods["spec"], spec) for pods in sets]
-    if priorities[0] != group.priority:
-        yield PodGroupUpdated(
-            key=group.key, object=_encode_manifest({**manifest, "spec": {**spec, "priority": priorities[0]}})
-        )
-    numbers = count(1)
-    for pods, priority in zip(sets, priorities, strict=True):
-        template = pod_with_defaults(pods).ensured_spec.dump()
-        claims = PlannedClaims(trial, group.namespace, pods["spec"])
-        for number in islice(numbers, pods["number"]):
-            name = f"member {number}"  # no Pod can be called so
-            metadata = {
-                "labels": pods["labels"],
-                "name": name,
-                "namespace": group.namespace,
-                "uid": f"{group.uid}-{number}",
-            }
-            yield from claims.events_for_pod(metadata, {**template, "priority": priority}, group.key)
-
-
 def resolve_pod_priority(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:
     if "priority" in pod:
         return int(pod["priority"])
@@ -186,13 +119,6 @@ def resolve_pod_priority(state: State, pod: Mapping[str, Any], group: Mapping[st
     name = name or default_priority_class_name(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     return 0 if found is None else found.value
-
-
-def _without_gates(manifest: Mapping[str, Any]) -> dict[str, Any]:
-    return {
-        **manifest,
-        "spec": {key: each for key, each in manifest["spec"].items() if key != "schedulingGates"},
-    }
 
 
 def _encode_manifest(manifest: dict[str, Any]) -> msgspec.Raw:

@@ -5,9 +5,9 @@ Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 """
 
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
@@ -30,6 +30,10 @@ from ganger.worker.object_views import manifest_in, record_of
 _RECENT_EVENTS: Final = 20
 """So many events about a group are looked at for Pods that came as it was refused."""
 _READ_AHEAD_SIZE: Final = 200
+
+
+Admission: TypeAlias = Callable[[State], tuple[Trial, Entity | None]]
+"""Returns a copy of a State on which a queue has admitted a job, and the entity with which it waits there."""
 
 
 class DryRunDecision(NamedTuple):
@@ -96,7 +100,7 @@ class SharedStateCopy:
 class DryRunScheduler:
     """Computes ganger's scheduling decision for one Pod or group, now or in the past, changing nothing.
 
-    `admitted=True` assumes that its queue has admitted it. `single=True` drops the gang requirement. `made`
+    `admit` lets it pass its queue before each decision. `single=True` drops the gang requirement. `made`
     has the manifests that exist only on a State copy. Pass `shared` when checking many jobs: a refusal then
     needs neither a new copy nor a past State.
     """
@@ -107,7 +111,7 @@ class DryRunScheduler:
         subject: str,
         now: int,
         *,
-        admitted: bool = False,
+        admit: Admission | None = None,
         single: bool = False,
         made: Mapping[int, Mapping[str, Any]] | None = None,
         shared: SharedStateCopy | None = None,
@@ -115,7 +119,7 @@ class DryRunScheduler:
         self.cluster = cluster
         self.subject = subject
         self.now = now
-        self.admitted = admitted
+        self.admit = admit
         self.single = single
         self.made = made
         self.shared = shared
@@ -135,13 +139,12 @@ class DryRunScheduler:
     def _decide(self, state: State) -> DryRunDecision | None:
         entity = self._entity_in(state)
         group = self._group_in(state)
-        from ganger.why.trial.admitted_gangs import assume_admitted, assume_basic_policy
+        from ganger.why.trial.admitted_gangs import assume_basic_policy
 
         trial = Trial(self.cluster, state, 0, self.made)
-        if self.admitted and group is not None:
-            trial = assume_admitted(trial, group)
+        if self.admit is not None and group is not None:
+            trial, entity = self.admit(state)
             state = trial.state
-            entity = self._entity_in(state)
         if entity is not None and entity.gate is not None and self.single and group is not None:
             trial = assume_basic_policy(trial.fork(), group)
             state = trial.state
@@ -228,7 +231,7 @@ class DryRunScheduler:
     def _last_advice_refuses(self, state: State) -> bool | None:
         """Return whether ganger's last logged decision, which survives pruning, agrees with the refusal."""
         entity = self._entity_in(state)
-        if entity is None or self.admitted or self.single:  # advice is not on such a changed State
+        if entity is None or self.admit or self.single:  # advice is not on such a changed State
             return None
         advice = last_advice(self.cluster, entity.name, until=state.position)
         if advice is None or advice.uid != entity.uid or advice.outcome == INCOMPLETE:

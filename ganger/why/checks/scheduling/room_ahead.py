@@ -5,18 +5,17 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, unmodelled_factors_clause
-from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds_needed_by
-from ganger.advising.unread_objects import find_unread_nodes
+from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors_clause
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
+from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
@@ -26,10 +25,9 @@ from ganger.why.checks.scheduling.unplaced_pods import (
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision
-from ganger.why.trial.unknown_room import describe_total_shortage, unknown_room_reason
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.gang_systems.adapter import GangSystemAdapter
+    from ganger.why.case.planned_pods import PlannedJob
 
 _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE)
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
@@ -67,16 +65,9 @@ class FitOnceAdmittedCheck(Check):
         unit, job = case.unit, case.job
         standing = SchedulingState.DONE if unit is None else unit.scheduling_state
         if unit is not None and unit.reported.gating_system is not None and unit.group is not None:
-            if (
-                unit.is_fork
-                or (unit.dry_run.opinion is None and job.missing)
-                or _does_admission_affect_fit(case)
-            ):
-                yield from _planned_pods_fit_findings(
-                    case, Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
-                )
-            else:
-                yield from _room_if_admitted_findings(case, unit, unit.reported.gating_system)
+            if unit.is_fork or job.missing or not _lacks_members(unit):
+                status = Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
+                yield from _planned_pods_fit_findings(case, status)
         elif standing in (SchedulingState.REFUSED, SchedulingState.UNKNOWN) or (
             job.needed and len(job.bound) >= job.needed
         ):
@@ -89,61 +80,95 @@ class FitOnceAdmittedCheck(Check):
             yield from (each for each in _planned_pods_fit_findings(case, Effect.BLOCKS) if each.needs_change)
 
 
+def _lacks_members(unit: SchedulingUnit) -> bool:
+    quorum = unit.logged_analysis.quorum
+    if quorum is None or unit.group is None:
+        return True
+    return bool(quorum.created and describe_min_count_shortfall(unit.state, unit.group))
+
+
 def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
     """Yield whether all the job's Pods, even uncreated ones, would fit. If not, the finding has `status`."""
     from ganger.why.case.planned_pods import plan_job_with_all_pods
+    from ganger.why.case.room_once_admitted import (
+        dry_run_once_admitted,
+        total_shortage_of_gated_gang,
+        unknown_room_reason,
+    )
 
     plan = plan_job_with_all_pods(case)
-    if plan.reason:
-        yield replace(_cannot_tell_finding(plan.reason), repeats=_WHY_NO_PODS)
-    if plan.entity is None or plan.entity.gate is not None:
-        return
-    before, decision = plan.trial.state, plan.trial.decide(plan.entity)
-    if decision.attempt.outcome == "scheduled":
-        opinion, unread = DryRunDecision(before, before, decision), unread_kinds_needed_by(before, plan.pods)
-        doubts = [
-            *plan.left_out,
-            *([f"its claims may decide. {describe_unread_kinds(before, unread)}"] if unread else ()),
-        ]
-        if doubts:
-            yield _cannot_tell_finding(
-                f"{opinion.fitting_pods_text} by the rules that ganger models, but {doubts[0]}"
-            )
-        elif plan.is_led:
-            yield _build_room_finding(
-                Effect.CLEARED,
-                f"there is room for {_LEADER_AND_FOLLOWERS}",
-                (f"{opinion.fitting_pods_text}, and those that follow",),
-            )
-        else:
-            yield _build_room_finding(
-                Effect.CLEARED, _describe_how_many_pods_fit(opinion), (opinion.fitting_pods_text,)
-            )
-    elif (
-        case.state.observed is not None and (nodes := find_unread_nodes(case.cluster, case.state)) is not None
-    ):
-        yield _cannot_tell_finding(nodes.text, (UNREAD_NODES,))
-    elif victims := decision.attempt.victims:
-        yield _room_by_preemption_finding(len(victims), "", Effect.CLEARED)
+    unit = case.unit
+    is_gated = unit is not None and not unit.is_fork and unit.group and unit.reported.gating_system
+    dry_run = dry_run_once_admitted(case) if is_gated else None
+    opinion = dry_run.opinion if dry_run else _decide_plan(plan)
+    if unknown := unknown_room_reason(case, opinion):
+        yield replace(_cannot_tell_finding(*unknown), repeats=_WHY_NO_PODS if plan.reason else ())
+    elif opinion is None:
+        if shortage := total_shortage_of_gated_gang(case):
+            yield _build_room_finding(status, "there is no room for it", (shortage,))
+    elif not opinion.refuses:
+        yield _fits_finding(plan, opinion, dry_run)
+    elif victims := opinion.decision.attempt.victims:
+        yield _room_by_preemption_finding(len(victims), status, dry_run)
     else:
-        opinion = DryRunDecision(before, plan.trial.fork().apply_events([decision.attempt]).state, decision)
-        analysis = explain(
-            opinion.after,
-            plan.entity.kind,
-            plan.entity.key,
-            now=case.now,
-            attempt=opinion.as_recorded_attempt,
+        analysis = dry_run.refusal_analysis if dry_run else _analyze_refusal(case, opinion)
+        finding = _with_cause(case, _no_room_finding(case, plan, opinion, status), analysis)
+        yield replace(finding, agrees=_agreement_with_queue(dry_run))
+
+
+def _decide_plan(plan: "PlannedJob") -> DryRunDecision | None:
+    if plan.entity is None or plan.entity.gate is not None:
+        return None
+    before = plan.trial.state
+    decision = plan.trial.decide(plan.entity)
+    if decision.attempt.outcome == "scheduled" or decision.attempt.victims:
+        return DryRunDecision(before, before, decision)
+    return DryRunDecision(before, plan.trial.fork().apply_events([decision.attempt]).state, decision)
+
+
+def _analyze_refusal(case: Case, opinion: DryRunDecision) -> Analysis:
+    entity = Ref.parse(opinion.decision.attempt.entity)
+    return explain(opinion.after, entity.kind, entity.key, now=case.now, attempt=opinion.as_recorded_attempt)
+
+
+def _agreement_with_queue(dry_run: DryRunCycle | None) -> bool | None:
+    """Return True if ganger confirms the queue's refusal. It never disagrees: a queue has other reasons."""
+    return True if dry_run and dry_run.agrees_with_scheduler else None
+
+
+def _gating_scheduler(dry_run: DryRunCycle | None) -> str:
+    """Return the name of the system that gates the gang if it also places the Pods, as Volcano does."""
+    system = None if dry_run is None else dry_run.reported.gating_system
+    return system.system if system is not None and system.schedules else ""
+
+
+def _fits_finding(plan: "PlannedJob", opinion: DryRunDecision, dry_run: DryRunCycle | None) -> Finding:
+    fits = opinion.fitting_pods_text
+    if plan.is_led:
+        summary = f"there is room for {_LEADER_AND_FOLLOWERS}"
+        return _build_room_finding(Effect.CLEARED, summary, (f"{fits}, and those that follow",))
+    if dry_run and (fields := dry_run.unmodelled_fields_reason):
+        return _cannot_tell_finding(
+            f"{fits} by the rules that ganger models, but {fields.text}", fields.names
         )
-        summary = (
-            f"there is no room for {_LEADER_AND_FOLLOWERS}"
-            if plan.is_led
-            else _describe_how_many_pods_fit(opinion)
-        )
-        clauses: list[Phrase] = []
-        if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
-            summary += f" in flavor {flavors}"
-            clauses.append((f"only the nodes of its flavor count: {flavors}",))
-        yield _with_cause(case, _build_room_finding(status, summary, *clauses), analysis)
+    finding = _build_room_finding(Effect.CLEARED, _describe_how_many_pods_fit(opinion), (fits,))
+    finding = replace(finding, agrees=_agreement_with_queue(dry_run))
+    if finding.agrees and (scheduler := _gating_scheduler(dry_run)):
+        clauses = ((f"{FITS_NOW}: {fits}",), (f"{scheduler} has not let it into its queue since",))
+        return replace(finding, code="scheduling.fitsNow", clauses=clauses)
+    return finding
+
+
+def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, status: Effect) -> Finding:
+    summary = (
+        f"there is no room for {_LEADER_AND_FOLLOWERS}"
+        if plan.is_led
+        else _describe_how_many_pods_fit(opinion)
+    )
+    if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
+        clause = (f"only the nodes of its flavor count: {flavors}",)
+        return _build_room_finding(status, f"{summary} in flavor {flavors}", clause)
+    return _build_room_finding(status, summary)
 
 
 def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
@@ -153,78 +178,12 @@ def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
     return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if is_of_flavor else finding
 
 
-def _does_admission_affect_fit(case: Case) -> bool:
-    if (queued := queued_workload(case)) is None:
-        return False
-    from ganger.why.case.kueue.placing import admission_affects_placement
-
-    return admission_affects_placement(queued)
-
-
 def _restricting_flavors(case: Case) -> str:
     if (queued := queued_workload(case)) is None:
         return ""
     from ganger.why.case.kueue.placing import node_restricting_flavors
 
     return " and ".join(node_restricting_flavors(queued))
-
-
-def _room_if_admitted_findings(
-    case: Case, unit: SchedulingUnit, system: "GangSystemAdapter"
-) -> Iterator[Finding]:
-    """Yield a finding on whether a gang would fit on the nodes if its queue admitted it.
-
-    A lack of room counts as the blocking cause only if the queue also reports a lack of capacity.
-    """
-    cluster, state, group, quorum = unit.cluster, unit.state, unit.group, unit.logged_analysis.quorum
-    assert group is not None
-    if quorum is None or (quorum.created and describe_min_count_shortfall(state, group)):
-        return
-    opinion = unit.dry_run.opinion
-    status = Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
-    if unknown := unknown_room_reason(cluster, state, group, opinion):
-        yield _cannot_tell_finding(unknown)
-    elif opinion is None:
-        if shortage := describe_total_shortage(cluster, state, group):
-            yield _build_room_finding(status, "there is no room for it", (shortage,))
-    elif not opinion.refuses:
-        yield _gated_gang_fits_finding(unit, system, opinion)
-    elif victims := opinion.decision.attempt.victims:
-        then = (
-            f", but {system.system} evicts none for a gang that it has not admitted"
-            if system.schedules
-            else ""
-        )
-        finding = _room_by_preemption_finding(len(victims), then, status if then else Effect.CLEARED)
-        yield replace(finding, agrees=unit.dry_run.agrees_with_scheduler or None)
-    else:
-        finding = _build_room_finding(status, _describe_how_many_pods_fit(opinion))
-        yield replace(
-            _with_cause(case, finding, unit.dry_run.refusal_analysis),
-            agrees=unit.dry_run.agrees_with_scheduler or None,
-        )
-
-
-def _gated_gang_fits_finding(
-    unit: SchedulingUnit, system: "GangSystemAdapter", opinion: DryRunDecision
-) -> Finding:
-    if fields := unit.dry_run.unmodelled_fields_reason:
-        return _cannot_tell_finding(
-            f"{opinion.fitting_pods_text} by the rules that ganger models, but {fields.text}", fields.names
-        )
-    finding = replace(
-        _build_room_finding(
-            Effect.CLEARED, _describe_how_many_pods_fit(opinion), (opinion.fitting_pods_text,)
-        ),
-        agrees=unit.dry_run.agrees_with_scheduler or None,
-    )
-    if not (finding.agrees and system.schedules):
-        return finding
-    clauses = (
-        (f"{FITS_NOW}: {opinion.fitting_pods_text}",),
-        (f"{system.system} has not let it into its queue since",),
-    )
-    return replace(finding, code="scheduling.fitsNow", clauses=clauses)
 
 
 def _describe_how_many_pods_fit(opinion: DryRunDecision) -> str:
@@ -240,12 +199,15 @@ def _describe_how_many_pods_fit(opinion: DryRunDecision) -> str:
     return f"there is no room for its {'Pod' if wanted == 1 else f'{wanted} Pods'}"
 
 
-def _room_by_preemption_finding(victims: int, then: str, status: Effect) -> Finding:
+def _room_by_preemption_finding(victims: int, status: Effect, dry_run: DryRunCycle | None) -> Finding:
+    scheduler = _gating_scheduler(dry_run)
+    caveat = f", but {scheduler} evicts none for a gang that it has not admitted" if scheduler else ""
     return Finding(
         code=Code.SCHEDULING_ROOM_BY_PREEMPTION,
-        status=status,
+        status=status if scheduler else Effect.CLEARED,
         summary=("there is room only after a preemption",),
-        clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{then}",),),
+        clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{caveat}",),),
+        agrees=_agreement_with_queue(dry_run),
     )
 
 
