@@ -48,6 +48,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
+from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.trial.admitted_gangs import (
     ALL_ROLES,
     QueueAdditions,
@@ -364,7 +365,7 @@ class _JobPlanner:
         bound, minimum = self._state.member_counts().placed(group.key), group.min_count
         if self._is_job and (group.policy == "basic" or self._case.needs_one_pod):
             minimum = bound + self._needed_pod_count(number)
-        elif self._is_job and group.foreign and self._job.wanted:
+        elif self._is_job and group.foreign and self._job.wanted and not self._lacks_members():
             minimum = min(minimum, self._job.wanted)
         priority = priority if group.foreign and not self._job.pods else group.priority
         if (minimum, priority) != (group.min_count, group.priority):
@@ -375,6 +376,12 @@ class _JobPlanner:
                 "schedulingPolicy": {"gang": {"minCount": minimum}},
             }
             yield PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
+
+    def _lacks_members(self) -> bool:
+        """Return True if the job has all the Pods that it wants, and its scheduler still waits for more."""
+        if self._job.missing or (unit := self._case.unit) is None:
+            return False
+        return unit.scheduling_state is SchedulingState.GATED
 
     def _ungate_pod_events(self, gang: str | None, *, is_single: bool = False) -> Iterator[Payload]:
         """Yield the events that remove the gates of queues from the waiting Pods, and put them in `gang`.

@@ -117,12 +117,36 @@ def remove_cordon(node: Manifest) -> None:
 
 
 def search_node_repairs(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that repairs the fewest nodes, of those with a taint that reports a fault."""
-    alike, facts = context.nodes_by_taints.items(), context.state.nodes.facts
-    faulty = (name for (taints, _), names in alike if any(map(_is_fault_taint, taints)) for name in names)
-    yield from search_fewest_nodes(
-        context, prover, faulty, lambda names: repair_and_uncordon_remedy(list(map(facts, names)))
+    """Yield a remedy that repairs the fewest nodes, of those with a fault taint or unhealthy devices."""
+    alike = context.nodes_by_taints.items()
+    tainted = {name for (taints, _), names in alike if any(map(_is_fault_taint, taints)) for name in names}
+    unhealthy = context.nodes_with_unhealthy_devices()
+
+    def repair(names: Sequence[str]) -> Remedy:
+        changes = []
+        if with_devices := [name for name in names if name in unhealthy]:
+            changes.append(repair_devices_remedy(with_devices))
+        nodes = map(context.state.nodes.facts, names)
+        if closed := [node for node in nodes if node.name in tainted or node.unschedulable]:
+            changes.append(repair_and_uncordon_remedy(closed))
+        return combine_remedies(*changes)
+
+    yield from search_fewest_nodes(context, prover, tainted.union(unhealthy), repair)
+
+
+def repair_devices_remedy(nodes: Sequence[str]) -> Remedy:
+    return Remedy(
+        kind=Fix.REPAIR_DEVICES,
+        phrase=(f"repair the devices or restart the device plugin on {first_few(nodes)}",),
+        edits=tuple(ChangeObject("Node", node, _make_all_devices_allocatable) for node in nodes),
+        subjects=tuple(f"Node/{node}" for node in nodes),
     )
+
+
+def _make_all_devices_allocatable(node: Manifest) -> None:
+    status = node["status"]
+    devices = {resource: amount for resource, amount in status["capacity"].items() if "/" in resource}
+    status["allocatable"] = {**status["allocatable"], **devices}
 
 
 def _is_fault_taint(taint: Taint) -> bool:

@@ -8,7 +8,6 @@ from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
-from ganger.domain.state.state import State
 from ganger.why.counterfactuals.search_context import (
     SearchContext,
     combine_remedies,
@@ -137,27 +136,22 @@ def _pod_manifests_up_to_min_count(context: SearchContext, group: Group) -> Iter
         return
     members = context.state.members_of(group.key)
     tried = sum(context.state.pods[key].deletion is None for key in members.pending)
-    yield from _new_member_manifests(context, group, group.name, group.min_count - len(members.bound) - tried)
+    yield from _new_member_manifests(context, group, group.min_count - len(members.bound) - tried)
 
 
 def _create_members_remedy(context: SearchContext) -> Remedy | None:
-    """Return a remedy that creates the Pods and child groups that a gang lacks, by copying a sibling."""
+    """Return a remedy that creates the Pods that PodGroups lack. A missing child group cannot be known."""
     made = [manifest for group in context.groups for manifest in _missing_member_manifests(context, group)]
     return _create_manifests_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
 
 
-def _create_manifests_remedy(manifests: Sequence[Manifest]) -> Remedy:
-    pods = [manifest for manifest in manifests if manifest["kind"] == "Pod"]
-    groups = [manifest for manifest in manifests if manifest["kind"] != "Pod"]
-    what = [
-        count_noun(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each
-    ]
+def _create_manifests_remedy(pods: Sequence[Manifest]) -> Remedy:
     whose = list(dict.fromkeys(_format_pod_group_name(manifest) for manifest in pods))
     return Remedy(
         kind=Fix.CREATE,
-        phrase=(f"create {' with '.join(what)} for {first_few(whose)}",),
-        edits=tuple(map(PutObject, manifests)),
-        subjects=tuple(map(manifest_subject, manifests)),
+        phrase=(f"create {count_noun(len(pods), 'more Pod')} for {first_few(whose)}",),
+        edits=tuple(map(PutObject, pods)),
+        subjects=tuple(map(manifest_subject, pods)),
         before="0",
         after=str(len(pods)),
     )
@@ -168,40 +162,20 @@ def _format_pod_group_name(pod: Manifest) -> str:
 
 
 def _missing_member_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
-    state = context.state
     if group.kind == POD_GROUP:
-        yield from _new_member_manifests(
-            context, group, group.name, group.min_count - state.members_of(group.key).created_count
-        )
-        return
-    children = state.forest.children(group.key)
-    leaves = [child for child in children if child.kind == POD_GROUP]
-    lacking = group.min_count - len(children)
-    if not leaves or lacking <= 0:
-        return
-    model = leaves[0]
-    for name in _unused_group_names(state, model, lacking):
-        yield context.renamed_manifest_copy(POD_GROUP, model.key, name)
-        yield from _new_member_manifests(context, model, name, model.min_count)
+        created = context.state.members_of(group.key).created_count
+        yield from _new_member_manifests(context, group, group.min_count - created)
 
 
-def _new_member_manifests(
-    context: SearchContext, model: Group, group: str, number: int
-) -> Iterator[Manifest]:
-    """Yield `number` Pod manifests for the PodGroup `group`, copied from the first member of `model`."""
-    members = context.state.members_of(model.key)
+def _new_member_manifests(context: SearchContext, group: Group, number: int) -> Iterator[Manifest]:
+    """Yield `number` Pod manifests for a PodGroup, copied from its first member."""
+    members = context.state.members_of(group.key)
     like = next(iter((*members.pending, *members.bound)), None)
     if like is None:
         return
-    free = (f"{group}-{n}" for n in count() if f"{model.namespace}/{group}-{n}" not in context.state.pods)
+    free = (f"{group.name}-{n}" for n in count() if f"{group.key}-{n}" not in context.state.pods)
     for name in islice(free, max(number, 0)):
         manifest = context.renamed_manifest_copy("Pod", like, name)
-        manifest["spec"]["schedulingGroup"] = {"podGroupName": group}
+        manifest["spec"]["schedulingGroup"] = {"podGroupName": group.name}
         manifest["spec"].pop("schedulingGates", None)
         yield manifest
-
-
-def _unused_group_names(state: State, model: Group, number: int) -> list[str]:
-    names = (f"{model.name}-{n}" for n in count(1))
-    free = (name for name in names if f"{model.namespace}/{name}" not in state.groups)
-    return list(islice(free, number))

@@ -59,7 +59,7 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
                 )
                 or best
             )
-    if best is None and _needs_new_node_kind(context):
+    if best is None and _needs_new_node_kind(context, models):
         requests = [
             Counter({name: int(amount) for name, amount in pod.spec.shape.requests})
             for pod in context.waiting_pods
@@ -166,16 +166,20 @@ def _may_use_node_like(context: SearchContext, model: str) -> bool:
     return any(fits_if_empty(node, shape) for shape in context.shapes)
 
 
-def _needs_new_node_kind(context: SearchContext) -> bool:
-    """Whether a waiting Pod is too large for every empty node, or its rules match no node."""
-    every = [context.state.nodes.facts(name) for name in context.state.node_records]
-    return any(
-        not any(
-            _is_node_large_enough(context, facts, shape) and _matches_node_selector(facts, shape)
-            for facts in every
-        )
-        for shape in context.shapes
-    )
+def _needs_new_node_kind(context: SearchContext, models: Sequence[str]) -> bool:
+    """Return True if a waiting Pod selects no node, or fits on none of `models` beside its DaemonSets."""
+
+    def suits(model: str, shape: PodShape) -> bool:
+        facts = context.state.nodes.facts(model)
+        if not _matches_node_selector(facts, shape):
+            return False
+        return _is_node_large_enough(context, facts, shape, _daemon_set_requests(context, model))
+
+    def has_suitable_node(shape: PodShape) -> bool:
+        selects_host = HOSTNAME in dict(shape.node_selector)  # no model stands for another node's name
+        return any(suits(name, shape) for name in (context.state.node_records if selects_host else models))
+
+    return not all(map(has_suitable_node, context.shapes))
 
 
 def _matches_node_selector(facts: NodeFacts, shape: PodShape) -> bool:
@@ -194,8 +198,11 @@ def _is_node_name_label(name: str, key: str, value: str) -> bool:
     return key == HOSTNAME or value == name
 
 
-def _is_node_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
-    requests = {PODS: 1} | {resource: int(amount) for resource, amount in shape.requests}
+def _is_node_large_enough(
+    context: SearchContext, facts: NodeFacts, shape: PodShape, taken: Counter[str] | None = None
+) -> bool:
+    requests = Counter({PODS: 1} | {resource: int(amount) for resource, amount in shape.requests})
+    requests.update(taken)
     devices = NodeDrivers(context, facts.name).device_count
 
     def offered_amount(resource: str) -> int:
@@ -227,12 +234,18 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
     )
 
 
-def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
-    """Return the allocatable amounts of `model` less the requests of its DaemonSet Pods, by resource."""
+def _daemon_set_requests(context: SearchContext, model: str) -> Counter[str]:
+    """Return what the DaemonSets take of the node `model`, and so of each new node like it."""
     pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(context.state, pod))
     taken = Counter[str]()
     for pod in (each for each in pods if is_daemon_set(context.workload_of(each))):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
+    return taken
+
+
+def _allocatable_after_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
+    """Return the allocatable amounts of `model` less the requests of its DaemonSet Pods, by resource."""
+    taken = _daemon_set_requests(context, model)
     has = context.state.nodes.facts(model).allocatable
     return {name: to_quantity(name, max(int(has[name]) - taken[name], 0)) for name in taken if name in has}
 
@@ -307,16 +320,24 @@ def _search_new_node_kind(
     if not (labelled or all(labels.values())):
         return None  # an empty value that no node has is a mistake in the selector
     every = labelled or every
-    sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
-    size = min(sizes, key=lambda each: _node_size_sort_key(requests, each), default=Counter({PODS: most}))
-    lacking = {
-        name: round_up_to_quota_unit(name, requests[name])
-        for name in sorted(requests - size, key=gpus_first_key)
+    sizes = {
+        each.name: Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every
     }
-    amounts = {name: to_quantity(name, amount) for name, amount in {**size, **lacking}.items()}
+    model = min(sizes, key=lambda name: _node_size_sort_key(requests, sizes[name]), default="")
+    size = sizes.get(model, Counter({PODS: most}))
+    daemons = _daemon_set_requests(context, model)
+    needed = requests + daemons
+    lacking = {
+        name: round_up_to_quota_unit(name, needed[name]) for name in sorted(needed - size, key=gpus_first_key)
+    }
+    amounts = {
+        name: to_quantity(name, amount - daemons[name]) for name, amount in {**size, **lacking}.items()
+    }
     words = ", ".join(f"{format_amount(name, amount)} {name}" for name, amount in lacking.items())
     words = f" with {words}" if words else ""
     words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
+    if any(daemons[name] for name in lacking):
+        words += ", which leaves room for DaemonSets"
 
     def add_nodes_remedy(number: int) -> Remedy:
         names = list(islice(_unused_node_names(context, "new"), number))

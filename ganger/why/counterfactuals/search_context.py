@@ -51,6 +51,7 @@ class SearchContext:
     job_of: Callable[[Pod], OtherJob]
     imposed: Collection[tuple[str, str]] = ()
     before_jobs_end: State | None = None
+    nodes_with_unhealthy_devices: Callable[[], Collection[str]] = tuple
 
     @cached_property
     def waiting_pods(self) -> list[Pod]:

@@ -14,10 +14,12 @@ from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_asked_about_whole_job, kueue_node_selector, plan_job_with_all_pods
+from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, running_job_of
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
@@ -92,7 +94,21 @@ class JobSearch:
             job_of=partial(other_job_of, self._asked),
             only=only,
             before_jobs_end=None if trial is self._trial else self._trial.state,
+            unhealthy_nodes=self._nodes_with_unhealthy_devices,
         )
+
+    def _nodes_with_unhealthy_devices(self) -> set[str]:
+        """Return the nodes that the job may use, and where a device of a kind that it requests has failed."""
+        case = self._case
+        nodes: set[str] = set()
+        if case.state.observed is None:
+            return nodes  # a simulated device does not fail
+        room = FreeRoom(case.state)
+        for shape, pod in {pod.spec.shape: pod for pod in self.plan.pods}.items():
+            eligible = room.eligible_nodes(pod)
+            for resource, _ in shape.requests:
+                nodes.update(count_unhealthy_devices(case, resource, eligible))
+        return nodes
 
 
 def other_job_of(case: Case, pod: Pod) -> OtherJob:
@@ -115,6 +131,7 @@ def search_changes_on(
     job_of: Callable[[Pod], OtherJob],
     only: Sequence[Finder] = (),
     before_jobs_end: State | None = None,
+    unhealthy_nodes: Callable[[], Collection[str]] = tuple,
 ) -> HelpfulChanges:
     """Search for changes that would start a pending Pod or group on a cluster copy, left unchanged.
 
@@ -159,7 +176,9 @@ def search_changes_on(
 
     with budget_interrupts_cel(budget):
         return find_helpful_changes(
-            SearchContext(state, entity, stored_manifest, workload_of, job_of, imposed, before_jobs_end),
+            SearchContext(
+                state, entity, stored_manifest, workload_of, job_of, imposed, before_jobs_end, unhealthy_nodes
+            ),
             try_edits,
             budget,
             only,

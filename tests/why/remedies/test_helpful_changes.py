@@ -339,7 +339,7 @@ CASES = [
     pytest.param(
         in_batches([node("n1"), composite("top", 2), *group_with_pods("one", 1, [1], parent="top")]),
         "CompositePodGroup/default/top",
-        ["create 1 more PodGroup with 1 more Pod for PodGroup default/one-1"],
+        ["recreate the tree of CompositePodGroup default/top with minGroupCount of top lowered to 1"],
         id="a group of a tree that is missing",
     ),
     pytest.param(

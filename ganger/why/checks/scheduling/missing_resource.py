@@ -3,23 +3,22 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final, NamedTuple
-from weakref import WeakKeyDictionary
 
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import gpus_first_key
-from ganger.domain.kube.resources import parse_amounts
-from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import NodeRecord, Pod
+from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.queues.kai import GPUS
 from ganger.why.case.case import Case
+from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.node_health import (
     failing_driver_pod,
@@ -37,12 +36,6 @@ from ganger.why.checks.scheduling.unplaced_pods import (
 _SIMILARITY_CUTOFF: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
 
-_CAPACITY_CACHE: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
-    WeakKeyDictionary()
-)
-"""By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
-
-The key is the current State of the cluster, which is replaced if the store goes back."""
 _ANNOTATION: Final = "gpu-memory"
 _LABEL: Final = "nvidia.com/gpu.memory"
 _MIB: Final = 2**20
@@ -58,7 +51,8 @@ class MissingResourceCheck(Check):
     """Finds a requested extended resource whose devices are unhealthy, or that no node offers.
 
     - `scheduling.devicesUnhealthy`: The Pods need devices that are in a node's `capacity`, but not in its
-      `allocatable`.
+      `allocatable`. The healthy devices are too few even on empty nodes. If they are enough, the job lacks
+      free capacity like any other job, and the repair is one more remedy.
     - `scheduling.devicePluginGone`: Nodes are labelled as having the devices, but report none. Or the
       vendor's driver, plugin or toolkit Pod fails there.
     - `scheduling.resourceMisspelt`: No node has the requested resource, but some nodes have a resource with a
@@ -106,20 +100,15 @@ class MissingResourceCheck(Check):
         if is_offered and case.state.observed is None:
             return None  # a simulated device does not fail
         room = FreeRoom(case.state)
-        before = room.count_fitting_pods(pods, resource)
-        if before == len(pods):
+        if room.count_fitting_pods(pods, resource) == len(pods):
             return None
         nodes = room.eligible_nodes(pods[0]) if is_offered else case.state.nodes.names()
         allocatable = {node: case.state.nodes.facts(node).allocatable.get(resource) for node in nodes}
         reported = {node: int(amount) for node, amount in allocatable.items() if amount is not None}
-        capacities = _capacity_by_node(case, list(reported), resource)
-        unhealthy = {node: lost for node in reported if (lost := capacities[node] - reported[node]) > 0}
-        for node, lost in unhealthy.items():
-            room.add_free_amount(node, resource, lost)
-        if unhealthy and (not is_offered or room.count_fitting_pods(pods, resource) > before):
-            sick = self._unhealthy_devices_fault(
-                resource, unhealthy, sum(capacities[node] for node in unhealthy)
-            )
+        unhealthy = count_unhealthy_devices(case, resource, reported)
+        if unhealthy and (not any(reported.values()) or _needs_repair(case, pods, resource, unhealthy)):
+            capacity = sum(reported[node] + lost for node, lost in unhealthy.items())
+            sick = self._unhealthy_devices_fault(resource, unhealthy, capacity)
             provider = failing_driver_pod(case, resource, unhealthy)
             return _blame_failing_driver_pod(provider, sick) if provider else sick
         # A Pod that selects no nodes is excluded from those with the resource by their taints, not by a
@@ -147,18 +136,12 @@ class MissingResourceCheck(Check):
     def _unhealthy_devices_fault(
         self, resource: str, lost: Mapping[str, int], capacity: int
     ) -> _ResourceFault:
-        def restore_allocatable(node: Manifest) -> None:
-            node["status"]["allocatable"][resource] = node["status"]["capacity"][resource]
+        from ganger.why.counterfactuals.cordons import repair_devices_remedy
 
-        remedy = Remedy(
-            kind=Fix.REPAIR_DEVICES,
-            phrase=(f"repair the devices or restart the device plugin on {first_few(lost)}",),
-            edits=tuple(ChangeObject("Node", node, restore_allocatable) for node in lost),
-            subjects=tuple(f"Node/{node}" for node in lost),
-        )
+        remedy = repair_devices_remedy(list(lost))
         clauses = (
-            f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {first_few(lost)}",
-            "they count as capacity, but are not allocatable",
+            f"{sum(lost.values())} of {capacity} {resource} {by_count(sum(lost.values()), 'is', 'are')} unhealthy on {first_few(lost)}",
+            "such devices count as capacity, but are not allocatable",
         )
         return _ResourceFault(self.codes[0], clauses, (remedy,))
 
@@ -252,6 +235,29 @@ class MissingResourceCheck(Check):
         return _ResourceFault(self.codes[3], (absent,), (*install, without))
 
 
+def _needs_repair(case: Case, pods: Sequence[Pod], resource: str, unhealthy: Mapping[str, int]) -> bool:
+    """Return True if, even without other jobs, the job fits only with the `unhealthy` devices."""
+    job = case.job
+    room = FreeRoom(case.state, is_empty=True)
+    needed = 1
+    if job.pods_need_each_other is not None:
+        room.subtract_pods(job.bound)
+        needed = len(pods) - _count_spare_pods(case)
+    without_repair = room.count_fitting_pods(pods, resource)
+    for node, lost in unhealthy.items():
+        room.add_free_amount(node, resource, lost)
+    return without_repair < needed <= room.count_fitting_pods(pods, resource)
+
+
+def _count_spare_pods(case: Case) -> int:
+    """Return the number of waiting Pods without which the job can start."""
+    job = case.job
+    if job.needed is not None and job.wanted is not None:
+        return job.wanted - job.needed
+    needed = sum(map(case.state.count_missing_pods, job.groups))
+    return max(len(job.pending) - max(needed, 1), 0)
+
+
 def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
     ref = Ref.parse(provider.subject)
     repair = Remedy(
@@ -290,27 +296,6 @@ def _job_needs_these_pods(case: Case, pods: Sequence[Pod]) -> bool:
     """Return False if the gang can reach its minimum without `pods`."""
     job = case.job
     return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
-
-
-def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    cache, made = _CAPACITY_CACHE.setdefault(case.cluster.state, {}), case.made or {}
-    capacities: dict[str, int] = {}
-    unread: dict[int, NodeRecord] = {}
-    for node in nodes:
-        record, (then, capacity) = case.state.node_records[node], cache.get(node, (None, {}))
-        if then == record and record.manifest not in made:
-            capacities[node] = capacity.get(resource, 0)
-        else:
-            unread[record.manifest] = record
-    for position, manifest in case.manifests_at(list(unread)).items():
-        record, capacity = (
-            unread[position],
-            parse_amounts((manifest.get("status") or {}).get("capacity") or {}),
-        )
-        capacities[record.key] = capacity.get(resource, 0)
-        if position not in made:
-            cache[record.key] = record, capacity
-    return capacities
 
 
 class DeviceClassResourceCheck(Check):

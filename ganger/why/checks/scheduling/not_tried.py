@@ -1,14 +1,16 @@
 """Pods that the scheduler does not try: they have gates, or lack members, their group or a claim."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.domain.findings.codes import Code
+from ganger.domain.findings.edits import Manifest, RecreateObjects
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -27,13 +29,16 @@ from ganger.why.checks.scheduling.unplaced_pods import (
 )
 from ganger.why.explaining.analysis import RootCause
 
+_MAX_ORPHANS: Final = 3
+_PARENT_FIELD: Final = "parentCompositePodGroupName"
+
 
 class NotAttemptedCheck(Check):
     """The scheduler has not tried the Pods.
 
     - `scheduling.gates`: Pods have `schedulingGates` that belong to no known queue.
     - `scheduling.minimum`: A gang has fewer Pods than its minimum, or a tree of groups has too few complete
-      groups.
+      groups. If a group of the same Workload names an absent parent, ganger proposes to correct that name.
     - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
       See docs/reference/scheduler.md#topology.
     - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist.
@@ -163,8 +168,60 @@ def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group,
     who = "it" if group.subject == case.ref.subject else Ref.parse(group.subject)
     summary = (who, f" has too few {'Pods' if group.kind == POD_GROUP else 'groups'}")
     above = [describe(root)] if (root := state.group_of(cause.path[0])) and root is not group else []
-    return _not_tried_finding(
+    finding = _not_tried_finding(
         unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
+    )
+    return finding if group.kind == POD_GROUP else _with_missing_children(case, group, finding)
+
+
+def _with_missing_children(case: Case, parent: Group, finding: Finding) -> Finding:
+    """Add the cure for a lack of child groups. New groups are not tested: only the user knows their Pods."""
+    lacking = parent.min_count - len(case.state.forest.children(parent.key))
+    if lacking <= 0:
+        return finding
+    orphans = _orphans_of_same_workload(case, parent)
+    clauses = (
+        (
+            Ref.parse(each.subject),
+            f" names the parent {str(each.parent).rpartition('/')[2]}, which was not found",
+        )
+        for each in orphans[:_MAX_ORPHANS]
+    )
+    if len(orphans) >= lacking:
+        remedy = _correct_parent_remedy(orphans, parent)
+    else:
+        words = (
+            f"create {count_noun(lacking, 'more group')} with Pods, and with {_PARENT_FIELD} {parent.name}"
+        )
+        remedy = Remedy(kind=Fix.CREATE_OBJECT, phrase=(words,), subjects=(parent.subject,))
+    return replace(finding, clauses=(*finding.clauses, *clauses), remedies=(remedy,))
+
+
+def _orphans_of_same_workload(case: Case, parent: Group) -> list[Group]:
+    """Return the groups that refer to the same Workload as `parent`, and whose own parent is absent."""
+    state = case.state
+
+    def workload_of(group: Group) -> str | None:
+        spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
+        return (spec.get("workloadRef") or {}).get("workloadName")
+
+    if (workload := workload_of(parent)) is None:
+        return []
+    groups = (*state.groups.values(), *state.composites.values())
+    orphans = (each for each in groups if each.parent and each.parent not in state.composites)
+    return [each for each in orphans if each.namespace == parent.namespace and workload_of(each) == workload]
+
+
+def _correct_parent_remedy(orphans: list[Group], parent: Group) -> Remedy:
+    def set_parent(group: Manifest) -> None:
+        group["spec"][_PARENT_FIELD] = parent.name
+
+    names = join_first_few((Ref.parse(each.subject),) for each in orphans)
+    return Remedy(
+        kind=Fix.CORRECT_VALUE,
+        phrase=("recreate ", *names, f" with {_PARENT_FIELD} {parent.name}"),
+        edits=(RecreateObjects((), tuple((each.kind, each.key) for each in orphans), set_parent),),
+        subjects=tuple(each.subject for each in orphans),
     )
 
 
