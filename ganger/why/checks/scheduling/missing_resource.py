@@ -139,9 +139,11 @@ class MissingResourceCheck(Check):
         from ganger.why.counterfactuals.cordons import repair_devices_remedy
 
         remedy = repair_devices_remedy(list(lost))
+        number = sum(lost.values())
+        verb = by_count(number, "is", "are")
         clauses = (
-            f"{sum(lost.values())} of {capacity} {resource} {by_count(sum(lost.values()), 'is', 'are')} unhealthy on {first_few(lost)}",
-            "such devices count as capacity, but are not allocatable",
+            f"{number} of {capacity} {resource} {verb} unhealthy on {first_few(lost)}",
+            f"{by_count(number, 'it counts', 'they count')} as capacity, but {verb} not allocatable",
         )
         return _ResourceFault(self.codes[0], clauses, (remedy,))
 

@@ -183,7 +183,7 @@ def _with_missing_children(case: Case, parent: Group, finding: Finding) -> Findi
     clauses = (
         (
             Ref.parse(each.subject),
-            f" names the parent {str(each.parent).rpartition('/')[2]}, which was not found",
+            f" names the parent {each.parent}, which was not found",
         )
         for each in orphans[:_MAX_ORPHANS]
     )
@@ -208,7 +208,9 @@ def _orphans_of_same_workload(case: Case, parent: Group) -> list[Group]:
     if (workload := workload_of(parent)) is None:
         return []
     groups = (*state.groups.values(), *state.composites.values())
-    orphans = (each for each in groups if each.parent and each.parent not in state.composites)
+    orphans = (
+        each for each in groups if each.parent and f"{each.namespace}/{each.parent}" not in state.composites
+    )
     return [each for each in orphans if each.namespace == parent.namespace and workload_of(each) == workload]
 
 

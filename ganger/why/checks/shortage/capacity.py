@@ -1,6 +1,6 @@
 """The room on each node: now, at best, and if it were empty. Arrays have one element for each node."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final, NamedTuple
 
@@ -35,6 +35,7 @@ class NodeCapacity:
 
     `now` also counts what is reserved for other jobs. Without `at_best`, all other Pods are taken to end.
     Even on an empty node, the job's `own` running Pods and the `daemons` use their requests.
+    `count_unhealthy` returns the unhealthy devices of a resource on some nodes.
     """
 
     def __init__(
@@ -43,12 +44,14 @@ class NodeCapacity:
         at_best: NodeUsage | None = None,
         own: Sequence[Pod] = (),
         daemons: Sequence[Pod] = (),
+        count_unhealthy: Callable[[str, Sequence[str]], Mapping[str, int]] = lambda resource, nodes: {},
     ) -> None:
         self.columns = now.columns
         self._now = now
         self._at_best = at_best
         self.own = own
         self.daemons = daemons
+        self.count_unhealthy = count_unhealthy
         self._free: dict[tuple[str, Horizon], AmountArray] = {}
         self._after_daemons: dict[str, AmountArray] = {}
         self._room: dict[tuple[PodShape, Horizon], AmountArray] = {}

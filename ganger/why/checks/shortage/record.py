@@ -1,6 +1,7 @@
 """Computes the shortage of a refused job: one value, from which all views word the cause and the holders."""
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -17,6 +18,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.shortage.capacity import NodeCapacity
 from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
@@ -163,8 +165,11 @@ def _capacities(
         at_best = occupants.later.nodes.usage_for_cycle()
         if occupants.case is not case:  # the job was tried on the later copy
             now = occupants.case.state.nodes.usage_for_cycle(now.profile)
+    count_unhealthy = partial(count_unhealthy_devices, case)
     for demand in demands:
-        yield NodeCapacity(now, at_best, _running_members(demand), occupants.daemons if occupants else ())
+        yield NodeCapacity(
+            now, at_best, _running_members(demand), occupants.daemons if occupants else (), count_unhealthy
+        )
 
 
 def _running_members(demand: Demand) -> list[Pod]:

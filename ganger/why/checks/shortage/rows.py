@@ -9,9 +9,10 @@ from typing import Final
 import numpy as np
 
 from ganger.domain.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
-from ganger.domain.kube.gpu_names import is_accelerator
+from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import term_text
 from ganger.domain.kube.readable_amounts import format_amount_pair
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
@@ -139,6 +140,10 @@ class RowMaker:
 
     def _small_nodes(self) -> Iterator[NodesWithTrait]:
         left = self._selected & ~self._is_large_enough
+        for resource in self._requests:
+            for nodes in self._nodes_with_unhealthy_devices(resource, left):
+                left = left & ~self._capacity.columns.mask_of_names(nodes.names)
+                yield nodes
         sources = {
             "allocatable": self._capacity.allocatable,
             "beside DaemonSets": self._capacity.after_daemons,
@@ -154,6 +159,20 @@ class RowMaker:
                 limit = "only" if amounts[small].min() == most else "at most"
                 amount = f"{limit} {format_amount_pair(resource, most, request)[0]}" if most else "no"
                 yield NodesWithTrait(self._names(small), "has", f"{amount} {resource} {remark}")
+
+    def _nodes_with_unhealthy_devices(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
+        """Yield those of `nodes` that would have enough of `resource` if all their devices were healthy."""
+        request = self._requests[resource]
+        healthy = self._capacity.allocatable(resource)
+        small = self._names(nodes & (healthy < request))
+        by_number: dict[int, list[str]] = {}
+        for node, number in self._capacity.count_unhealthy(resource, small).items():
+            if int(healthy[self._capacity.columns.row[node]]) + number >= request:
+                by_number.setdefault(number, []).append(node)
+        noun = "unhealthy GPU" if is_gpu(resource) else f"unhealthy {resource} device"
+        for number, names in sorted(by_number.items()):
+            each = " each" if len(names) > 1 else ""
+            yield NodesWithTrait(tuple(names), "has", f"{count_noun(number, noun)}{each}")
 
     def _count_nodes_in_use(self) -> int:
         nodes = np.flatnonzero(self._usable & ~self._reserved_nodes)
