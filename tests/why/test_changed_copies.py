@@ -167,6 +167,8 @@ def test_new_kind_of_node_has_room_for_daemon_sets(cpu):
 def test_new_nodes_alone_do_not_start_gang_that_lacks_members():
     prefix = "pod-group.scheduling.sigs.k8s.io"
     labels = {f"{prefix}/name": "train", f"{prefix}/min-available": "3"}
-    answered = ask([node("n1"), *job("train", whole_node(schedulerName="ganger"), [None, None], labels)])
+    owner, *pods = job("train", whole_node(schedulerName="ganger"), [None, None], labels)
+    message = "waiting for minCount pods from a gang to appear in scheduling queue: 2 of 3 exist"
+    answered = ask([node("n1"), owner, *(refused(pod, message) for pod in pods)])
     assert "scheduling.minimum" in [each.code for each in answered.findings]
     assert "addNodes" not in [each.kind for each in answered.would_help]

@@ -126,12 +126,12 @@ class _RemedyTests:
             findings = self._with_quota_and_nodes_remedy(findings, proposed)
         index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
         if index is not None and not self._waits_for_stuck_member() and not _has_outdated_pods(findings):
-            known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
+            known = [each for finding in findings for each in finding.remedies]
             with self._skip_search_on_failure("changes of the nodes and of the job"):
                 for found in filter(
                     None, (_adapt_to_volcano_or_kai(self._case, each) for each in self._search_remedies())
                 ):
-                    if (found.kind, found.subjects) not in known:
+                    if not any(_covers(each, found) for each in known):
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
@@ -304,6 +304,15 @@ class _RemedyTests:
                 others.append(move_services_remedy(case, base, found[Fix.DELETE], self._budget))
         verified = map(self._verify_if_needed, filter(None, others))
         yield from (each for each in verified if each.proved or each.then_waits)
+
+
+def _covers(proposed: Remedy, found: Remedy) -> bool:
+    """Return True if a check has `proposed` the change that the search has `found`."""
+    if proposed.kind is Fix.MATCH_SIZES:
+        return found.kind in (Fix.LOWER_MINIMUM, Fix.CREATE, Fix.CREATE_BESIDE_JOB)
+    if proposed.kind is found.kind is Fix.REPAIR_DEVICES:
+        return set(found.subjects) <= set(proposed.subjects)
+    return (proposed.kind, proposed.subjects) == (found.kind, found.subjects)
 
 
 def _may_other_jobs_wait(case: Case) -> bool:

@@ -107,7 +107,7 @@ def _planned_pods_fit_findings(case: Case, status: Effect) -> Iterator[Finding]:
         if shortage := total_shortage_of_gated_gang(case):
             yield _build_room_finding(status, "there is no room for it", (shortage,))
     elif not opinion.refuses:
-        yield _fits_finding(plan, opinion, dry_run)
+        yield _fits_finding(case, plan, opinion, dry_run)
     elif victims := opinion.decision.attempt.victims:
         yield _room_by_preemption_finding(len(victims), status, dry_run)
     else:
@@ -142,12 +142,16 @@ def _gating_scheduler(dry_run: DryRunCycle | None) -> str:
     return system.system if system is not None and system.schedules else ""
 
 
-def _fits_finding(plan: "PlannedJob", opinion: DryRunDecision, dry_run: DryRunCycle | None) -> Finding:
+def _fits_finding(
+    case: Case, plan: "PlannedJob", opinion: DryRunDecision, dry_run: DryRunCycle | None
+) -> Finding:
     fits = opinion.fitting_pods_text
     if plan.is_led:
         summary = f"there is room for {_LEADER_AND_FOLLOWERS}"
         return _build_room_finding(Effect.CLEARED, summary, (f"{fits}, and those that follow",))
-    if dry_run and (fields := dry_run.unmodelled_fields_reason):
+    queued = queued_workload(case)
+    is_judged_in_queue = queued is not None and bool(queued.objects.flavors)
+    if dry_run and not is_judged_in_queue and (fields := dry_run.unmodelled_fields_reason):
         return _cannot_tell_finding(
             f"{fits} by the rules that ganger models, but {fields.text}", fields.names
         )

@@ -143,7 +143,7 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
             objects=tuple(map(Ref.parse, cause.objects)),
             resource=cause.resource,
             remedies=(*finding.remedies, *create_missing_objects_remedies(cause)),
-            repeats=_WHY_NONE_IS_FREE if cause.kind is CauseKind.RESOURCES else (),
+            repeats=_WHY_NONE_IS_FREE if shortage or cause.kind is CauseKind.RESOURCES else (),
         )
     if shortage is None:
         return finding
