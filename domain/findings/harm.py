@@ -88,7 +88,8 @@ def _is_bearable_reduction(finding: Finding, remedy: Remedy) -> bool:
     if remedy.kind == Fix.LOWER_MINIMUM and remedy.before and remedy.after:
         return 2 * int(remedy.after) >= int(remedy.before)
     request = remedy.lowered
-    if request is None or not finding.never:
+    needs_larger_nodes = finding.never or any(harm_of(each) is Harm.OTHER_NODES for each in finding.remedies)
+    if request is None or not needs_larger_nodes:
         return False
     return request.resource == "cpu" or 2 * request.after >= request.before
 

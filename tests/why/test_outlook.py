@@ -239,11 +239,12 @@ def test_advice_lets_pods_run_in_turn_only_for_non_indexed_job(mode, waits):
     assert ("if its Pods need each other" in answered.findings[0].text) == waits
 
 
-def test_new_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():
+def test_equal_node_is_not_advised_if_daemon_set_pods_leave_it_too_small():
     agents = thing("DaemonSet", "agent", api="apps/v1")
     answered = ask_why(owned(server(1), agents), *job("train", 64, 2))
     assert default_advice(answered) == [
-        "lower the request for cpu from 64 to 63 in the template of Job train, and submit it again (tested)"
+        "lower the request for cpu from 64 to 63 in the template of Job train, and submit it again (tested)",
+        "add a node with 65 cpu, which leaves room for DaemonSets (tested)",
     ]
 
 
