@@ -220,7 +220,7 @@ def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phra
     who = topology.group.group or topology.group.name or "it"
     if any(row.domains for row in shortage.rows):
         return (who, f" must be in one {topology.noun}, and no {topology.noun} suits all its Pods")
-    return (who, f" must be in one {topology.noun}, and its nodes lack the label {topology.key}")
+    return (who, f" must be in one {topology.noun}, and its nodes have no value for the label {topology.key}")
 
 
 def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
@@ -229,7 +229,7 @@ def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase
         noun = by_count(len(row.domains), topology.noun, plural(topology.noun))
         where = f"which it can use only in {noun} {first_few(row.domains)}"
     else:
-        where = f"and no such node that it can use has the label {topology.key}"
+        where = f"and no such node that it can use is in any {topology.noun}"
     yield (*_subject(shortage, row, "needs"), f" nodes with {row.selector or _requests_text(row)}, {where}")
     yield from _unusable_node_details(row)
 
@@ -261,7 +261,11 @@ def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Ph
         has = by_count(len(topology.passed_over), "has", "have")
         yield (f"{first_few(topology.passed_over)} {has} more room now, but too little even when jobs end",)
     if topology.unlabelled:
-        yield (describe_nodes(NodesWithTrait(topology.unlabelled, "lacks", f"the label {topology.key}")),)
+        yield (
+            describe_nodes(
+                NodesWithTrait(topology.unlabelled, "has", f"no value for the label {topology.key}")
+            ),
+        )
 
 
 def _replica_details(shortage: NodeShortage, topology: Topology, replicas: Replicas) -> Iterator[Phrase]:

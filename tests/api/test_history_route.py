@@ -55,7 +55,8 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
     assert page["summary"] == "waited 2m, and runs"
     assert first["text"] == (
-        "waited 2m: Unschedulable: its 120 Pods do not fit; 4 failed attempts; 2 later jobs started first; "
+        "waited 2m: Unschedulable: it needs room for 120 Pods of 1 cpu, and its nodes have room for 117; "
+        "4 failed attempts; 2 later jobs started first; "
         "Pod other/zz1 had the room longest (2m); it started after Pod other/zz1 and 1 more freed room"
     )
     assert "; in its way: Pods other/zz1, other/zz2; overtaken by Pod other/zz0" in first["details"]

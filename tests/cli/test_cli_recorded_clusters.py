@@ -24,7 +24,7 @@ from support.running.observed import RECORDINGS
         pytest.param(
             "audit/clouds/gke-gang-lacks-gpus",
             ["why", "llm", "--at", "2026-12-17T07:47:15Z"],
-            ["Because      it needs 3 nodes with 1", "no message of its scheduler was found"],
+            ["cannot start: it needs 3 nodes with 1", "no message of its scheduler was found"],
             id="a log without conditions and Events",
         ),
     ],

@@ -17,7 +17,7 @@ from support.paths import DATA
 SAVED = DATA / "saved_files"
 CLEAN = (SAVED / "cluster.json").read_text()
 ITEMS = json.loads(CLEAN)["items"]
-ANSWER = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"
+ANSWER = "it needs 3 nodes with 1 nvidia.com/gpu, and there are only 2"
 WARNING = "Warning: v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice"
 FORBIDDEN = (
     'Error from server (Forbidden): volumeattachments.storage.k8s.io is forbidden: User "ana" cannot list'
@@ -97,7 +97,7 @@ def clean(ganger):
 def test_why_gives_the_same_answer_for_every_dump_format_and_encoding(ganger, folder, clean, text):
     (folder / "unix").write_text(text)
     (folder / "windows").write_text(text, encoding="utf-16", newline="\r\n")
-    assert ANSWER in clean.out
+    assert ANSWER in clean.unwrapped
     for name in ("unix", "windows"):
         told = ganger("why", "train", "-f", name)
         assert (told.out, told.err.splitlines()[0]) == (clean.out, clean.err.splitlines()[0])
@@ -112,7 +112,7 @@ def test_why_reads_folders_support_bundles_and_must_gather_archives(ganger, fold
         paths.append(folder / "unpacked")
     for path in paths:
         told = ganger("why", "train", "-f", str(path))
-        assert ANSWER in told.out
+        assert ANSWER in told.unwrapped
         assert "3 Pods, 2 Nodes, 1 PodGroup;" in told.err
 
 
@@ -184,7 +184,7 @@ def test_empty_list_file_is_accepted_with_others_but_rejected_alone(ganger, clea
 def test_manifests_without_a_namespace_get_the_given_or_default_one(ganger, options, namespace):
     told = ganger("why", "train", "-f", str(SAVED / "no-namespace.yaml"), *options)
     assert told.out.startswith(f"PodGroup {namespace}/train is Unschedulable")
-    assert "2 of the 3 Pods it needs fit" in told.out
+    assert "it needs room for 3 Pods of 2 nvidia.com/gpu, and its nodes have room for 2" in told.unwrapped
     assert "1970" not in told.out + told.err
 
 
@@ -194,7 +194,8 @@ def test_requests_default_to_limits_in_a_handwritten_pod_manifest(ganger, folder
         del each["spec"]["containers"][0]["resources"]["requests"]
     (folder / "pool.json").write_text(json.dumps(as_list([node("n1", gpu=8), *pods])))
     told = ganger("why", "new", "-f", "pool.json")
-    assert "it requests 8 nvidia.com/gpu, the best node has 0 free" in told.out
+    assert "it needs a node with 8 nvidia.com/gpu free, and none will have that" in told.unwrapped
+    assert "nvidia.com/gpu is used by Pod old (8)" in told.out
 
 
 @pytest.mark.parametrize("odd", [b'"\xff"', b"[" * 700 + b"]" * 700, b"9" * 5000], ids=len)

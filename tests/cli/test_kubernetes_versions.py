@@ -18,7 +18,7 @@ from support.paths import DATA
 from support.running.observed import added, observed
 
 DUMPS = DATA / "kubernetes_versions"
-LACKS_A_GPU = "it needs 3 nodes with 1 nvidia.com/gpu free, 2 have that"
+LACKS_A_GPU = "needs 3 nodes with 1 nvidia.com/gpu, and there are only 2"
 GANGS = [
     ("k135-below-minimum", "Gated", "2 of 3 members exist"),
     ("k135-lacks-gpus", "Unschedulable", LACKS_A_GPU),
@@ -131,7 +131,7 @@ def test_deleting_an_applied_workload_deletes_its_podgroups(ganger):
 
 def test_why_of_a_workload_explains_its_gang(ganger):
     told = ganger("why", "workload/train", "-f", write_dump(read_dump("k135-lacks-gpus")))
-    assert (told.code, LACKS_A_GPU in told.out) == (1, True)
+    assert (told.code, LACKS_A_GPU in told.unwrapped) == (1, True)
 
 
 @pytest.mark.slow(one_in=3)
@@ -225,7 +225,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
     assert_verdict(
         why(ganger, "-f", write_dump(objects)),
         "Unschedulable",
-        f"it requests 4 cpu, the best node has {free} free",
+        f"it needs a node with 4 cpu free, none has that; n1 has only {free} cpu free",
     )
 
 
@@ -233,7 +233,7 @@ def test_node_cpu_used_by_dra_devices_is_counted_only_once(ganger, own, free):
     ("kubelets", "finding"),
     [
         ((), "2 Pods fit"),
-        (("v1.37.2", "v1.38.0"), "no node has a value for the label rack"),
+        (("v1.37.2", "v1.38.0"), "its nodes have no value for the label rack"),
         (("v1.37.2",), "2 Pods fit"),
     ],
 )
@@ -279,7 +279,7 @@ def test_stderr_note_says_which_versions_rules_apply_and_why(ganger, name, kubel
 @pytest.mark.slow
 def test_recording_switches_rules_after_a_kubernetes_upgrade(ganger, folder):
     with serving("k138-empty-topology") as server:
-        for version, finding in (("v1.37.2", "2 Pods fit"), ("v1.38.0", "no node has a value")):
+        for version, finding in (("v1.37.2", "2 Pods fit"), ("v1.38.0", "its nodes have no value")):
             server.version = {"gitVersion": version}
             with closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
                 recorder.start()

@@ -32,6 +32,7 @@ from tests.schedule.test_gang_terms import DELETED, Gang
 from tests.schedule.test_rules import pod, stored_cluster
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
+RACKS_TOO_SMALL = "it needs 4 nodes with 1 nvidia.com/gpu in one rack; the best rack, b, has 3"
 SET = "LeaderWorkerSet/default/serve"
 each_operator = pytest.mark.parametrize("make", [job_of_set, group_of_set])
 
@@ -186,11 +187,8 @@ def test_a_gang_that_fits_no_empty_rack_is_promised_no_hold(sqlite_store):
     world.see(unit.job)
     world.bind(unit.leader)
     told = _why_of_set(world, sqlite_store)
-    (hold,) = (each for each in told.findings if each.code == "scheduling.holdsLater")
-    assert (hold.clauses, told.outlook) == (
-        ("it would not fit after the jobs that can end have ended",),
-        "stuck",
-    )
+    assert "scheduling.holdsLater" not in dict(codes(told))
+    assert (told.findings[0].summary, told.outlook) == (RACKS_TOO_SMALL, "stuck")
 
 
 def _refused(manifest, message):
@@ -207,7 +205,7 @@ def test_why_from_dump_checks_room_for_leader_together_with_followers():
     unit = group_of_set("serve", 4)
     told = _why_from_dump(SET, unit.job, _refused(unit.leader, "minCount (4) cannot be satisfied"))
     assert codes(told)[0] == ("scheduling.room", "blocks")
-    assert told.findings[0].clauses[0].startswith("0/3 racks fit")
+    assert told.findings[0].summary == RACKS_TOO_SMALL
     assert not {"controller.circle", "scheduling.notJudged"} & dict(codes(told)).keys()
 
 

@@ -49,19 +49,20 @@ def test_cli_page_and_agent_show_the_same_headline_and_remedies(
 
 
 def test_event_message_has_the_same_redacted_cause_as_tenant_headline(api: Api) -> None:
-    """The Event lacks the outlook, which changes with each job that comes or goes."""
+    """The Event lacks the outlook and the holders, which change with each job that comes or goes."""
     cluster, holder = api.served.cluster, pod("secret", gpu=4, node="n0")
     holder["metadata"]["namespace"] = "other"
     cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
     api.settle()
     headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.for_tenant("default").sees))
     event = headline_text_for(cluster, "PodGroup/default/g", api.clock.now())
-    summary, _, clauses = event.partition(": ")
-    assert summary == "its Pod does not fit"
-    assert summary in headline.summary
-    assert set(clauses.split("; ")) <= set(headline.clauses)
-    assert "another namespace" in event
-    assert "secret" not in event
+    need = "it needs a node with 8 nvidia.com/gpu free"
+    assert event == f"{need}, none has that; n0 has only 4 nvidia.com/gpu free"
+    assert headline.summary == f"{need}, and none will have that, even after running jobs end"
+    nearest, holders = headline.clauses
+    assert nearest == "n0 has at best 4 nvidia.com/gpu free"
+    assert "another namespace" in holders
+    assert "secret" not in holders
 
 
 def test_preemptor_page_shows_no_placement_exists_until_victims_end(api: Api) -> None:

@@ -97,7 +97,7 @@ def test_node_list_marks_nodes_not_ready_tainted_open_or_cordoned(api: Api) -> N
 
 def test_a_row_has_age_gpus_outlook_stage_and_cause(busy: Api) -> None:
     text = _page(busy, "/ui").text
-    assert re.search(r"old Pod in default 3h 4 stuck scheduling .*it requests 4 GPUs", text)
+    assert "old Pod in default 3h 4 stuck scheduling it needs a node with 4 GPUs free, and none will" in text
     assert "runs Pod in default 4h 8 1 of 1 running" in text
     assert "21 GPUs requested and waiting 3h is the longest wait 1 job runs 8 of 8 GPUs in use" in text
 

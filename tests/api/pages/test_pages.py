@@ -102,13 +102,13 @@ def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) ->
 @pytest.mark.parametrize(
     ("name", "gang", "said"),
     [
-        ("too-few-gpus", "research/podgroups/llama-pretrain", "it requests 8 GPUs, the best node has 7 free"),
+        ("too-few-gpus", "research/podgroups/llama-pretrain", "a100-[1-3] have at best 7 GPUs free each"),
         (
             "full-rack",
             "vision/podgroups/allreduce",
-            "racks fit",
+            "it needs 1 more node with 4 GPUs free in rack rack-1",
         ),
-        ("part-too-big", "agents/podgroups/ray-head", "PodGroup ray-learner:"),
+        ("part-too-big", "agents/podgroups/ray-head", "PodGroup ray-learner requests 16 GPUs"),
         ("forgotten-gate", "speech/podgroups/finetune", "scheduling gate of Pod finetune-1"),
         ("slow-to-end", "prod/podgroups/chat-serving", "it waits for Pod batch/backfill-1 to end"),
     ],
@@ -162,7 +162,7 @@ def test_gang_page_contains_the_why_answer_and_the_history(rejected: Api) -> Non
     (shape,) = told["shapes"]
     said = [
         told["verdict"],
-        f"Unschedulable, and cannot start: {told['findings'][0]['summary']} {told['cause']['text']}",
+        f"Unschedulable, and cannot start: {' '.join(told['cause']['clauses'])}",
         told["summary"],
         told["note"],
         told["proofBy"],
@@ -180,7 +180,7 @@ LEFT_OUT = frozenset(
     {
         *("apiVersion", "uid", "namespace", "name", "kind"),  # said by the title
         *("lane", "phase", "hold", "wokenBy", "time", "nextTry"),  # said by the note, or in another form
-        "outlook",  # the headline, as one word for scripts
+        *("outlook", "shortage"),  # the headline, as one word for scripts
         *("outcome", "proof", "plugin", "preemptionMayHelp", "subjects", "from", "to", "evicts"),
         *("pods", "resource", "domain", "topologyKey", "objects"),  # of a cause, whose text says them
     }
@@ -197,6 +197,8 @@ def _texts_to_show(told: object) -> Iterator[str]:
             yield from _texts_to_show(each)
     elif isinstance(told, dict):
         for name, each in told.items():
+            if name == "remains" and told["thenWaits"]:
+                continue  # the page says "then it waits"
             is_in_parts = name == "text" and told.keys() >= {"summary", "clauses"}
             if name not in LEFT_OUT and not is_in_parts and not (name == "message" and "children" in told):
                 yield from _texts_to_show(each)

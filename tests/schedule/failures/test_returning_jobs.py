@@ -477,4 +477,4 @@ def test_why_advises_gang_to_wait_for_its_own_terminating_pod(cluster_of):  # no
     cluster.run(MINUTE)
     told = answer(cluster, train)
     assert told.would_help[0].change == "wait until its own terminating Pods have ended"
-    assert "its 2 Pods do not fit" in told.findings[0].summary
+    assert told.findings[0].summary == "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that"

@@ -178,7 +178,8 @@ class _TreeReader:
         pods = with_follower_placeholders(self._state, leaf.group, [pod for pod, _ in leaf.members])
         running = self._running_pods(leaf)
         demand = demand_of_pods(self._case, pods, leaf.group.min_count - leaf.bound, running, leaf.needed)
-        if leaf.group.parent is None:
+        has_placeholders = len(pods) > len(leaf.members)  # they have the labels of their leader's role
+        if leaf.group.parent is None and not has_placeholders:
             return demand
         part = self._part_of(leaf.group)
         return demand._replace(pod_sets=tuple(each._replace(part=part) for each in demand.pod_sets))

@@ -215,7 +215,7 @@ def test_why_of_admitted_workload_explains_its_single_unschedulable_pod(tmp_path
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, POD_GROUP, "default/w")
     assert told.finding.endswith(
-        "it requests 2 nvidia.com/gpu, the largest node has only 1 in total; Kueue has admitted it"
+        "it requests 2 nvidia.com/gpu, and the largest node has only 1; Kueue has admitted it"
     )
 
 
@@ -248,7 +248,7 @@ def test_leaderworkerset_group_exists_only_while_it_has_pods(tmp_path: Path) -> 
     with observed(tmp_path, added(node("n1", 1), *pods)) as cluster:
         assert groups_in(cluster.state) == {"serve-0": ["serve-0"], "serve-1": ["serve-1"]}
         told = why(cluster, POD_GROUP, "default/serve-0")
-    assert "it requests 2 nvidia.com/gpu, the largest node has only 1 in total" in told.finding
+    assert "it requests 2 nvidia.com/gpu, and the largest node has only 1" in told.finding
     gone = {"type": "DELETED", "object": pods[0]}
     assert groups_in(_state(tmp_path, [*added(*pods), gone])) == {"serve-1": ["serve-1"]}
 
