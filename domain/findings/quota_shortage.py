@@ -46,7 +46,9 @@ class QuotaRow(msgspec.Struct, frozen=True, kw_only=True):
 
     needed: int
     is_minimum: bool = False
-    """Whether the job asks for more than `needed`, but can be admitted in part."""
+    """Whether the job may ask for more than `needed`, as with partial admission."""
+    is_additional: bool = False
+    """Whether the job may use a part of the quota already, and it is not known how much."""
     needed_elsewhere: int = 0
     """What other pod sets of the job need, which may get another flavor."""
     own: int = 0
@@ -56,8 +58,8 @@ class QuotaRow(msgspec.Struct, frozen=True, kw_only=True):
 
     limit: int
     used: int
-    rule: Phrase = ()
-    """Where `limit` comes from, such as `its spec.capability`."""
+    rule: Phrase
+    """The name of `limit`, such as `the Queue's spec.capability`."""
     shared: SharedLimit | None = None
 
     holders: Mapping[Ref, QuotaHolder] = {}
@@ -70,6 +72,11 @@ class QuotaRow(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def exceeds_whole_quota(self) -> bool:
         return self.needed > self.room.get(Horizon.IF_EMPTY, self.needed)
+
+    def fits_without(self, jobs: Iterable[Ref]) -> bool:
+        """Return True if `limit` has room for the job after the end of `jobs`. Borrowing is not counted."""
+        freed = sum(self.holders[job].amount for job in jobs if job in self.holders)
+        return self.used - freed + self.needed <= self.limit
 
     def comes_free_with(self, other: "QuotaRow") -> bool:
         """Return True if `other` is of the same quota, and the end of its holders frees enough here too."""
@@ -114,11 +121,12 @@ class QuotaShortage(msgspec.Struct, frozen=True, kw_only=True):
 def deciding_rows(rows: Iterable[QuotaRow]) -> tuple[QuotaRow, ...]:
     """Return the rows worth naming, of limits that a job must all pass. `rows` has the scarcest first.
 
-    Beside a request that exceeds a whole quota, it does not matter what is in use today.
+    Beside a request that exceeds a whole quota, it does not matter what other jobs use today.
     """
     every = list(rows)
     if exceeded := tuple(row for row in every if row.exceeds_whole_quota):
-        return exceeded
+        unheld = (row for row in every if not (row.exceeds_whole_quota or row.holders or row.unread))
+        return *exceeded, *unheld
     named: list[QuotaRow] = []
     for row in every:
         if not any(map(row.comes_free_with, named)):

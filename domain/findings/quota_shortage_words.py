@@ -36,13 +36,13 @@ def _describe_row(shortage: QuotaShortage, row: QuotaRow) -> Phrase:
         room = f" allows {most}{flavor}"
     else:
         needed, free = format_amount_pair(row.counted_as, row.needed, row.room[horizon])
-        room = f" has {free} free{flavor}"
-        if row.own:
-            needed += " more"
+        includes_loan = row.room[horizon] > max(row.limit - row.used, 0)
+        room = f" can get {free}{flavor} with borrowing" if includes_loan else f" has {free} free{flavor}"
     if horizon is Horizon.AT_BEST:
         room += ", even after running jobs end"
 
-    need = f"{needed} {row.resource}"
+    omits_own_usage = row.is_additional or (row.own > 0 and horizon is not Horizon.IF_EMPTY)
+    need = f"{needed} more {row.resource}" if omits_own_usage else f"{needed} {row.resource}"
     if row.is_minimum:
         need = f"at least {need}"
     if row.needed_elsewhere:
@@ -52,28 +52,23 @@ def _describe_row(shortage: QuotaShortage, row: QuotaRow) -> Phrase:
 
 
 def _limit_details(row: QuotaRow, horizon: Horizon) -> Iterator[Phrase]:
-    if row.shared is not None:
-        yield (_describe_nominal_quota(row, horizon),)
+    limit = f" is {_amount(row, row.limit)}{_usage_text(row, row.used, row.limit, horizon)}"
+    if row.shared is None:
+        yield (*row.rule, limit)
+    else:
+        yield (*row.rule, limit, _loan_text(row, horizon))
         yield from _cohort_details(row, row.shared, horizon)
-    elif horizon is not Horizon.IF_EMPTY:
-        rule = (" (", *row.rule, ")") if row.rule else ()
-        allows = f" allows {_amount(row, row.limit)} {row.resource}"
-        yield (*row.owner, allows, *rule, _usage_text(row, row.used, row.limit, horizon))
-    elif row.rule:
-        yield ("that limit is ", *row.rule)
 
 
-def _describe_nominal_quota(row: QuotaRow, horizon: Horizon) -> str:
-    """Describe a ClusterQueue's own quota, and the loans by which its room differs from that."""
-    used = 0 if horizon is Horizon.IF_EMPTY else row.used
-    text = f"the queue has a nominalQuota of {_amount(row, row.limit)}"
-    text += _usage_text(row, used, row.limit, horizon)
-    borrowable = row.room[horizon] - max(row.limit - used, 0)
+def _loan_text(row: QuotaRow, horizon: Horizon) -> str:
+    """Describe the loan by which a ClusterQueue's room differs from its own unused quota."""
+    unused = row.limit - row.own if horizon is Horizon.IF_EMPTY else max(row.limit - row.used, 0)
+    borrowable = row.room[horizon] - unused
     if borrowable > 0:
-        return f"{text}; it can borrow {_amount(row, borrowable)} more"
+        return f", and it can borrow {_amount(row, borrowable)} more"
     if borrowable < 0:
-        return f"{text}; it has lent {_amount(row, -borrowable)}"
-    return text
+        return f", and it has lent {_amount(row, -borrowable)}"
+    return ""
 
 
 def _cohort_details(row: QuotaRow, limit: SharedLimit, horizon: Horizon) -> Iterator[Phrase]:

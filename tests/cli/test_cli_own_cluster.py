@@ -71,7 +71,8 @@ def test_why_accepts_group_qualified_volcano_kai_and_kueue_names(
 
 def test_why_accepts_a_job_named_with_its_api_group(ganger: Ganger) -> None:
     told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
-    assert told.out == "Job default/train cannot start: its queue lacks quota, even if all other jobs end\n"
+    cause = "it needs 6 nvidia.com/gpu, and ClusterQueue research allows 4"
+    assert told.out == f"Job default/train cannot start: {cause}\n"
 
 
 def test_why_reads_a_cluster_dump_from_standard_input(ganger: Ganger, folder: Path) -> None:

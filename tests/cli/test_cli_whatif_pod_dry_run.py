@@ -161,7 +161,7 @@ CASES = {
     "too large": ([job(size=12)], 1, "would not start"),
     "a toleration makes room": ([job("tolerate", size=12)], 0, "12 Pods"),
     "sidecars take room": ([job("sidecar", size=3)], 1, "changes the requests of its Pods"),
-    "sidecars take quota": ([QUOTA, job("sidecar")], 1, "ResourceQuota cpu allows 4 cpu"),
+    "sidecars take quota": ([QUOTA, job("sidecar")], 1, "cpu is 4"),
     "a queue reads the owner": ([job("queue")], 0, "would start"),
     "a policy behind a queue": ([job("queue", image="app")], 1, "images must come from"),
     "a class in the file": ([CLASS, job(priorityClassName="high")], 0, "would start"),

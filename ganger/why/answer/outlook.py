@@ -15,7 +15,12 @@ from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.demand import demand_of_whole_job
 from ganger.why.checks.shortage.holders import Occupants, with_quota_holders_sorted
-from ganger.why.checks.shortage.record import exceeds_empty_nodes, find_shortage, with_holders
+from ganger.why.checks.shortage.record import (
+    exceeds_empty_nodes,
+    find_kueue_domain_shortage,
+    find_shortage,
+    with_holders,
+)
 from ganger.why.outlook.later_copies import jobs_required_by_affinity
 from ganger.why.outlook.prospect import Prospect, findings_left_for_job_alone, prospect_of
 from ganger.why.remedies.judging import case_after_other_jobs
@@ -54,9 +59,11 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     counterpart = prospect.counterpart_in(findings)
     lasting = counterpart or replace(prospect.remains, remedies=(), said=None, agrees=None)
     if isinstance(prospect.remains.shortage, QuotaShortage):
-        lasting = lasting.with_shortage(_lasting_quota_shortage(case, prospect.remains.shortage))
+        lasting = lasting.with_shortage(_with_services_apart(case, prospect.remains.shortage))
     elif prospect.remains.shortage is not None:
         lasting = lasting.with_shortage(_lasting_shortage(case, findings, prospect.remains.shortage))
+    elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
+        lasting = _with_lasting_domain(case, findings, lasting)
     elif counterpart is None:
         lasting = replace(lasting, clauses=(("once running jobs have ended:",), *lasting.clauses))
 
@@ -91,9 +98,15 @@ def _lasting_shortage(case: Case, findings: Sequence[Finding], on_copy: NodeShor
     return replace(on_copy, horizon=Horizon.AT_BEST, rows=tuple(rows))
 
 
-def _lasting_quota_shortage(case: Case, on_copy: QuotaShortage) -> QuotaShortage:
-    shortage = on_copy.as_lasting()
+def _with_services_apart(case: Case, shortage: QuotaShortage) -> QuotaShortage:
     return with_quota_holders_sorted(shortage, Occupants(case)) if _is_detailed(case) else shortage
+
+
+def _with_lasting_domain(case: Case, findings: Sequence[Finding], today: Finding) -> Finding:
+    """Return Kueue's lack of a topology domain with the figures that hold after running jobs have ended."""
+    later = case_after_other_jobs(case, findings)
+    shortage = find_kueue_domain_shortage(later, Horizon.AT_BEST, Occupants(case, later.state))
+    return today if shortage is None else today.with_shortage(shortage)
 
 
 def _with_standing(case: Case, main: Finding) -> Finding:

@@ -14,6 +14,7 @@ from ganger.advising.not_judged import UNREAD_PODS
 from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -189,6 +190,8 @@ def _prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
         )
         doubt = next(doubts, None)
         return Prospect(Outlook.UNKNOWN if doubt else Outlook.WAITING, is_tested=True, doubt=doubt)
+    if isinstance(cause.shortage, QuotaShortage):
+        cause = cause.with_shortage(cause.shortage.as_lasting())
     codes = frozenset(each.code for each in left if each.needs_change)
     found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True, lasting_codes=codes)
     needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING

@@ -208,7 +208,8 @@ def test_job_is_stuck_behind_strict_fifo_head_that_exceeds_the_quota():
     head["spec"]["podSets"][0]["count"] = 100
     del head["status"]["resourceRequests"]
     told = explain(objects, "Job/n07/train")
-    assert "Job big cannot start: its queue lacks quota, even if all other jobs end" in told.findings[0].text
+    cause = "Job big cannot start: it needs 800 nvidia.com/gpu, and ClusterQueue n07-a allows 16"
+    assert cause in told.findings[0].text
     assert told.outlook == "stuck"
     assert "kubectl delete job.batch big -n n07" in commands(told)
 

@@ -48,8 +48,8 @@ def proved_remedies(told):
 @pytest.mark.parametrize(
     ("gangs", "words"),
     [
-        (gang("train", 65), "too small"),
-        ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "too full"),
+        (gang("train", 65), "the cluster allows 64"),
+        ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "the cluster has 24 free"),
     ],
 )
 def test_volcano_quota_message_is_explained_as_cluster_too_small_or_full(gangs, words):

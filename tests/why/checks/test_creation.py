@@ -5,6 +5,7 @@ import pytest
 from ganger.domain.creation.pod_security import ENFORCE_LABEL
 from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.phrase import Audience
+from support.questions.asking import answer
 from support.questions.creating import CREATED, case_of, creation_findings, job, spec_of, thing
 
 GPU, GPUS = "nvidia.com/gpu", "requests.nvidia.com/gpu"
@@ -90,12 +91,11 @@ def test_exceeded_quota_finding_has_amounts_users_and_remedies(tmp_path):
         [finding] = creation_findings(case)
         assert [creation_findings(case.after_edits(each.edits)) for each in finding.remedies] == [[], []]
     assert (finding.status, finding.agrees, finding.said.by) == (Effect.BLOCKS, True, "job-controller")
-    assert list(
-        map(text, (finding.summary, *finding.clauses, *(each.phrase for each in finding.remedies)))
-    ) == [
+    assert list(map(text, (*finding.facts, *(each.phrase for each in finding.remedies)))) == [
+        "to run all its Pods, it needs 4 more nvidia.com/gpu, and ResourceQuota cap has 0 free",
+        "the quota's spec.hard for requests.nvidia.com/gpu is 8, with all in use",
+        "the quota is used by its own Pods (4), Job eval (4)",
         "2 of its 4 Pods cannot be created",
-        "ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use:",
-        "4 by this job, 4 by Job eval",
         "wait for the end of Job eval",
         "raise requests.nvidia.com/gpu of ResourceQuota cap to 12",
     ]
@@ -109,8 +109,22 @@ def test_quota_used_by_unread_pods_still_counts_on_a_forked_cluster(tmp_path):
     with case_of(tmp_path, job(TWO_GPUS), quota({GPUS: "8"}, {GPUS: "6"})) as case:
         [finding] = creation_findings(case)
         [after] = creation_findings(case.after_edits(()))
-    assert text(finding.clauses[1]) == "6 by Pods that were not read"
-    assert text(finding.summary) == text(after.summary) == "1 of its 2 Pods cannot be created"
+    assert text(finding.facts[2]) == "the quota is used by Pods that were not read (6)"
+    assert text(finding.facts[3]) == "1 of its 2 Pods cannot be created"
+    assert after.facts == finding.facts
+
+
+def test_job_behind_a_service_gets_the_quota_at_best_and_only_the_lasting_holder():
+    four_gpus = spec_of({GPU: "4"}, {GPU: "4"})
+    service = pod_of("serve", 0, {**four_gpus, "restartPolicy": "Always"}, ownerReferences=[])
+    ending = [job(TWO_GPUS, 1, name="eval"), pod_of("eval", 0)]
+    node = thing("Node", "n", namespace="", status={"allocatable": {GPU: "16", "pods": "110"}})
+    objects = [node, job(four_gpus, 1), service, *ending, quota({GPUS: "6"}, {GPUS: "6"})]
+    assert answer(objects, "Job/team/train").findings[0].clauses[:3] == (
+        "it needs 4 nvidia.com/gpu, and ResourceQuota cap has 2 free, even after running jobs end",
+        "the quota's spec.hard for requests.nvidia.com/gpu is 6, with 4 still in use",
+        "the quota is used by Pod serve-0 (4), which does not end",
+    )
 
 
 def test_quota_used_by_terminating_pods_gives_status_waits(found):
@@ -123,7 +137,7 @@ def test_quota_with_terminating_scope_counts_only_pods_with_a_deadline(found):
     [finding] = found(
         job(timed), pod_of("a", 0, timed), pod_of("b", 0), quota({"pods": "2"}, scopes=["Terminating"])
     )
-    assert text(finding.clauses[1]) == "1 by Job a"
+    assert text(finding.facts[2]) == "the quota is used by Job a (1)"
 
 
 def test_one_remedy_raises_all_exceeded_quotas(found):
@@ -146,7 +160,7 @@ def test_injected_sidecar_without_limits_required_by_quota_blocks_job(found):
 
 
 CAUSES = [
-    ("quotaExceeded", TWO_GPUS, [quota({GPUS: "2"})], EXCEEDED, "allows 2 nvidia.com/gpu"),
+    ("quotaExceeded", TWO_GPUS, [quota({GPUS: "2"})], EXCEEDED, "spec.hard for requests.nvidia.com/gpu is 2"),
     (
         "quotaNeedsResources",
         TWO_GPUS,
@@ -220,7 +234,7 @@ class TestEachCause:
     def test_cause_is_found_from_objects_without_an_event(self, found, cause, spec, objects, message, words):
         [finding] = found(job(spec), *objects)
         assert (finding.code, finding.status, finding.said) == (f"creation.{cause}", Effect.BLOCKS, None)
-        assert words in " ".join(map(text, finding.clauses))
+        assert words in " ".join(map(text, finding.facts))
         assert [each.status for each in found(job(spec, suspend=True), *objects)] == [Effect.WOULD_BLOCK]
 
     def test_cause_is_found_from_the_event_alone(self, found, cause, spec, objects, message, words):

@@ -174,7 +174,8 @@ def _list_objects(server, *paths):
 
 
 def _refused_count(finding):
-    number = re.search(r"\d+", finding.summary[0])
+    refused = finding.summary if finding.shortage is None else finding.clauses[0]
+    number = re.search(r"\d+", refused[0])
     return int(number[0])
 
 

@@ -75,41 +75,52 @@ FOUR = {GPU: "4"}
 HELD = {
     "capability": (
         volcano(volcano_queue("a", capability=FOUR)),
-        "Queue a may use 4 nvidia.com/gpu (spec.capability); 3 in use, it needs 2 more; used by PodGroup old",
+        "it needs 2 nvidia.com/gpu, and Volcano's Queue a has 1 free",
     ),
     "capability, once it is enqueued": (
         volcano(volcano_queue("a", capability=FOUR), phase="Inqueue"),
-        "use 4",
+        "spec.capability is 4",
     ),
     "an idle guarantee": (
         volcano(volcano_queue("a"), volcano_queue("b", guarantee={"resource": FOUR})),
-        "may use 4 nvidia.com/gpu: the rest is guaranteed to Queue b",
+        "beside what is guaranteed to Queue b, the limit is 4",
     ),
     "a parent": (
         volcano(volcano_queue("a", parent="p"), volcano_queue("p", capability=FOUR)),
-        "Queue p, above its queue a, may use 4",
+        "Volcano's Queue p has 1 free",
     ),
     "pending Pods of another queue": (
         [
             *volcano(volcano_queue("a"), volcano_queue("b"), phase="Inqueue"),
             *volcano_gang("big", "b", 9, "Inqueue"),
         ],
-        "may use 4 nvidia.com/gpu, its share by spec.weight beside Queue b",
+        "share by spec.weight beside Queue b is 4",
     ),
     "closed": (volcano(volcano_queue("a", "Closed")), "Queue a is not open: its state is Closed"),
     "missing": (volcano(volcano_queue("b")), "Queue a does not exist"),
     "KAI: limit": (
         kai(kai_queue("a", limit=4.5)),
-        "Queue a may use 4.5 gpu (spec.resources.gpu.limit); 3 in use",
+        "spec.resources.gpu.limit is 4.5, with 3",
     ),
-    "KAI: an absent limit is 0": (kai(kai_queue("a", "p", limit=-1), kai_queue("p")), "a, may use 0 gpu"),
+    "KAI: an absent limit is 0": (
+        kai(kai_queue("a", "p", limit=-1), kai_queue("p")),
+        "gpu.limit is 0; Queue p is above its queue a",
+    ),
     "KAI: quota": (
         kai(kai_queue("a", limit=-1, quota=4), preemptibility="non-preemptible"),
-        "(spec.resources.gpu.quota) for jobs that are not preemptible",
+        "not preemptible, like this one, the Queue's spec.resources.gpu.quota is 4",
     ),
     "KAI: no leaf": (kai(kai_queue("a", limit=-1), kai_queue("b", "a")), "has queues below it"),
     "KAI: no parent": (kai(kai_queue("a", "p", limit=-1)), "Queue p, the parent of a, does not exist"),
 }
+
+
+def test_exceeded_capability_is_given_with_its_usage_and_its_holder():
+    told = answer(volcano(volcano_queue("a", capability=FOUR)), TRAIN)
+    assert told.findings[0].further_clauses[:2] == (
+        "the Queue's spec.capability is 4, with 3 still in use",
+        "the quota is used by PodGroup old (3), which does not end",
+    )
 
 
 @pytest.mark.slow(one_in=3)
@@ -123,7 +134,7 @@ def test_queue_that_blocks_a_gang_is_reported_as_the_main_cause(objects, words):
     assert ("assumed: " in told.cause.text) is (code == "queue.overLimit")
     assert "quota" not in told.not_judged
     assert told.would_help
-    has_field = code == "queue.overLimit" and "(spec." in told.findings[0].text
+    has_field = code == "queue.overLimit" and "Queue's spec." in told.findings[0].text
     has_pods = any(each["metadata"]["name"] == "train-0" for each in objects)
     tested = [each.kind for each in told.would_help if each.proved]
     assert tested == (["raiseQuota"] if has_field and has_pods else [])

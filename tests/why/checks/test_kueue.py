@@ -72,10 +72,9 @@ def test_unknown_queueing_strategy_gives_unknown_finding_and_no_prediction():
 
 
 def test_headline_names_queue_position_and_lack_of_quota():
-    assert (
-        answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary
-        == "it waits its turn; its queue lacks quota"
-    )
+    main = answer(objects_of("own-queue-full"), "Job/n02/train").findings[0]
+    assert main.standing == "waits its turn"
+    assert main.summary == "it needs 8 nvidia.com/gpu, and ClusterQueue n02-a has 4 free"
 
 
 def test_cohort_cycle_is_named_and_admission_is_not_predicted():
@@ -97,8 +96,8 @@ def test_job_using_quota_is_flagged_if_none_of_its_pods_runs(phase):
     for each in objects:
         if each["kind"] == "Pod":
             each["status"] = {"phase": phase}
-    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "old uses" in each]
-    assert holder.endswith("but none of its Pods runs") == (phase == "Pending")
+    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "used by" in each]
+    assert holder.endswith("but none of its Pods runs)") == (phase == "Pending")
 
 
 def test_why_reports_when_admission_simulation_hits_its_step_limit(monkeypatch):
@@ -215,12 +214,11 @@ def test_raise_quota_remedy_does_not_grow_with_the_workloads_ahead():
     assert raised(50, None, 50) == raised()
 
 
-def test_the_amounts_name_their_resource_if_several_resources_lack():
+def test_only_gpus_are_named_if_cpu_comes_free_with_them():
     cluster = BusyCluster(1, waiting=8, kueue=True)
     clauses = answer(cluster.objects, "Job/vision/j009").findings[0].clauses
-    assert any(each.startswith("it needs 24 cpu") for each in clauses)
-    amounts = [each for each in clauses if re.search("Cohort org shares|has borrowed|j001 uses", each)]
-    assert [each.count("nvidia.com/gpu") for each in amounts] == [1, 1, 2]
+    assert "nvidia.com/gpu" in clauses[0]
+    assert [each for each in clauses if "cpu" in each] == []
 
 
 def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
@@ -237,11 +235,12 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     assert main.code == "queue.topology"
     assert "Workload first is ahead of it" in told.would_help[0].change
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
+    assert "the best rack" in main.summary
 
 
-def test_finding_lists_the_selected_flavor_before_excluded_flavors():
+def test_excluded_flavors_are_not_named_while_the_selected_flavor_can_serve():
     cluster = BusyCluster(20, waiting=14, kueue=True)
     job = next(each for each in reversed(cluster.waiting) if each.pool == "l4")
     clauses = answer(cluster.objects, job.subject).findings[0].clauses
-    assert clauses[0].startswith("in flavor l4, it needs")
-    assert any("flavor a100 has example.com/pool=a100, but the Pods select l4" in each for each in clauses)
+    assert clauses[0].endswith("free in flavor l4")
+    assert [each for each in clauses if "a100" in each] == []

@@ -78,7 +78,7 @@ def test_short_quota_and_short_room_are_both_reported_quota_first():
         "it needs room for 3 Pods of 2 nvidia.com/gpu (accelerator=h100), "
         "and its nodes have room for 2, even without other jobs"
     )
-    assert remains["addNodes"] == "its queue lacks quota"
+    assert remains["addNodes"] == "it needs 6 nvidia.com/gpu, and ClusterQueue research allows 4"
 
 
 def test_quota_remedy_is_offered_for_each_of_two_flavors():
@@ -105,10 +105,10 @@ def test_suspended_job_without_queue_objects_is_gated_but_has_room():
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
 def test_resource_quota_blocks_pod_creation_although_nodes_have_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
-    assert (told.started, told.findings[0].summary_with_standing) == (
-        False,
-        f"it waits its turn; {summary} cannot be created",
-    )
+    main = told.findings[0]
+    assert (told.started, main.standing) == (False, "waits its turn")
+    assert main.summary.endswith("has 0 free")
+    assert f"{summary} cannot be created" in main.clauses
     assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 2 Pods"
 
 

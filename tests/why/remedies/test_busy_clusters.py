@@ -135,7 +135,8 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
 @pytest.mark.slow
 def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
-    assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"
+    assert told.findings[0].standing == "waits, and 7 later jobs overtook it"
+    assert told.findings[0].summary.endswith("ClusterQueue speech has 2 free")
     wait, more, *others = told.would_help
     assert any(
         each.change.startswith("set queueingStrategy of ClusterQueue speech to Strict") for each in others
@@ -154,8 +155,9 @@ def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_da
 
 def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     told = why_job(recorded_day, Ref.parse("Job/vision/j055"), position=1308)
-    figures = "ClusterQueue vision uses 30 of its nominalQuota of 24: it has 0 free, and may borrow 13 more"
-    assert told.findings[0].clauses[0].endswith(figures)
+    assert told.findings[0].summary.endswith("ClusterQueue vision can get 13 with borrowing")
+    figures = "the queue's nominalQuota is 24, with 30 in use, and it can borrow 13 more"
+    assert told.findings[0].clauses[1] == figures
 
 
 def test_a_search_that_ends_before_the_first_raise_names_quota_and_nodes_as_not_tried():

@@ -114,7 +114,7 @@ def test_insufficient_remedy_is_unproved_and_names_remaining_obstacle(tmp_path):
         found = {each.kind: each for each in helps(case).values()}
     assert (found["raiseQuota"].proved, found["addNodes"].proved) == (False, False)
     assert "no room" in found["raiseQuota"].remains
-    assert "cannot be created" in found["addNodes"].remains
+    assert "ResourceQuota cap has 0 free" in found["addNodes"].remains
     assert found["lowerMinimum"].proved
 
 

@@ -15,7 +15,14 @@ from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 from ganger.domain.quota.admission import AdmissionPredictor
 from ganger.domain.quota.answers import Admission, FitGrade, FlavorGrade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.cycles import run_until_settled
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
+from ganger.domain.quota.objects import (
+    ClusterQueue,
+    FlavorResource,
+    KueuePodSet,
+    KueueWorkload,
+    QuotaNode,
+    QuotaObjects,
+)
 from ganger.domain.quota.stop_reasons import cluster_queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
@@ -301,6 +308,20 @@ class QueuedWorkload:
                 if not any(each.chosen and each.grade >= enough for each in tried):
                     return tried
         return []
+
+    @cached_property
+    def pod_sets_without_domain(self) -> list[tuple[KueuePodSet, str, dict[str, int]]]:
+        """The pod sets that fit no topology domain, each with its flavor and its room by domain."""
+        sets = {each.name: each for each in self.workload.pod_sets}
+        refused = []
+        for grade in self.admission.grades:
+            if not grade.chosen or self.objects.flavors[grade.flavor].topology is None:
+                continue
+            pods = sets[grade.pod_set]
+            domains = self.topology_room.room_by_domain(self.workload, pods, grade.flavor)
+            if max(domains.values(), default=0) < pods.count:
+                refused.append((pods, grade.flavor, domains))
+        return refused
 
     @property
     def lacks_quota(self) -> bool:

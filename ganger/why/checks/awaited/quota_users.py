@@ -8,10 +8,9 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.gpu_names import count_gpu_devices
-from ganger.domain.kube.wording import by_count
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end, pod_will_end
-from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end, job_exists
+from ganger.why.checks.awaited.ending_jobs import end_sort_key, job_will_end
+from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
 from ganger.why.counterfactuals.trials import minimal_subset
 
 MAX_EXAMINED_JOBS: Final = 100
@@ -31,7 +30,7 @@ def should_examine_other_jobs(case: Case) -> bool:
 def with_quota_user_advice(
     case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: Callable[[Collection[Ref]], bool]
 ) -> Finding:
-    """Return a quota finding with the jobs to wait for, or else with the jobs that do not end.
+    """Return a quota finding with the remedy to wait, if the end of some running jobs is enough.
 
     `is_enough` counts whether the end of some of `jobs` frees the quota.
     """
@@ -50,13 +49,7 @@ def with_quota_user_advice(
         phrase = describe_wait(awaited, list(pods), is_enough)
         wait = replace(wait_for_jobs_remedy(case, awaited), phrase=phrase)
         return replace(finding, remedies=(wait, *finding.remedies))
-    views = (case.for_other_job(job).job for job in jobs if job_exists(case, job))
-    lasting = [each.ref for each in views if not all(pod_will_end(case, pod) for pod in each.bound)]
-    if not lasting or not is_enough(jobs):
-        return finding
-    clause = (*join_first_few((job,) for job in lasting), f" {by_count(len(lasting), 'does', 'do')} not end")
-    clauses = (*finding.clauses[:3], clause, *finding.clauses[3:])  # after the figures and the users
-    return replace(finding, clauses=clauses)
+    return finding
 
 
 def describe_wait(

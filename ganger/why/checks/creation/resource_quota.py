@@ -21,7 +21,9 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
+from ganger.domain.findings.phrase import Ref, join_first_few, join_phrases
+from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.wording import first_few
@@ -53,7 +55,7 @@ from ganger.why.counterfactuals.trials import minimal_subset
 _OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 
 
-class QuotaShortage(NamedTuple):
+class QuotaGap(NamedTuple):
     """A shortage of one resource in a ResourceQuota: the hard limit, and the used and needed amounts."""
 
     quota: Ref
@@ -73,26 +75,18 @@ class QuotaShortage(NamedTuple):
             round_up_to_quota_unit(base_resource_name(self.name), self.used + self.refused + self.needed)
         )
 
-    @property
-    def shortage_clause(self) -> Phrase:
-        allows = f" allows {self.format_amount(self.hard)} {self.name.removeprefix('requests.')}"
-        if not self.used:
-            who = "the job needs" if self.name.startswith(_OBJECT_COUNT_PREFIXES) else "the Pods need"
-            return self.quota, f"{allows}, and {who} {self.format_amount(self.needed)}"
-        if self.used >= self.hard:
-            return (
-                self.quota,
-                (
-                    f"{allows}, "
-                    f"and {'all' if self.used == self.hard else self.format_amount(self.used)} are in use"
-                ),
-            )
-        return (
-            self.quota,
-            (
-                f"{allows}; {self.format_amount(self.used)} are in use, "
-                f"{self.format_amount(self.needed)} more needed"
-            ),
+    def as_row(self) -> QuotaRow:
+        """Return the figures as a row without holders."""
+        return QuotaRow(
+            owner=(self.quota,),
+            resource=self.name.removeprefix("requests."),
+            counted_as=base_resource_name(self.name),
+            needed=self.needed,
+            is_additional=self.used > 0,
+            room={Horizon.NOW: max(self.hard - self.used, 0), Horizon.IF_EMPTY: self.hard},
+            limit=self.hard,
+            used=self.used,
+            rule=(f"the quota's spec.hard for {self.name}",),
         )
 
 
@@ -115,7 +109,7 @@ class QuotaExceededCheck(CreationCheck):
         refusal = self.reported_refusal(case)
         demands = missing_pod_quota_demands(case, quotas)
         excesses = exceeded_object_quotas((case.original or case).state, case.state, case.job, quotas)
-        if of_parts := [QuotaShortage(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
+        if of_parts := [QuotaGap(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
             yield _quota_exceeded_finding(
                 case, None, demands, quotas, usage_by_quota(case, list(quotas.values())), refusal, of_parts
             )
@@ -186,50 +180,42 @@ def _quota_exceeded_finding(
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     refusal: CreationRefusal | None,
-    of_parts: Sequence[QuotaShortage] = (),
+    of_parts: Sequence[QuotaGap] = (),
 ) -> Finding:
-    gaps = _quota_shortages(case, demands, quotas, uses, of_parts)
+    gaps = _quota_gaps(case, demands, quotas, uses, of_parts)
     users = _job_by_pod_key(case, uses)
-    first, *others = gaps
-    clauses = [first.shortage_clause, *(gap.shortage_clause for gap in others)]
-    if first.used and first not in of_parts:
-        clauses[:1] = [
-            (*first.shortage_clause, ":"),
-            _describe_quota_users(case, first, uses[first.quota.name], users),
-        ]
+    whole = {name: hard_limits(quota) for name, quota in quotas.items()}
+    within_limits = sum(count_pods_within_quota(demands, whole))
+    can_start_with_fewer = not case.job.needs_room_for_all or spare_pod_count(case.job) > 0
+    has_several_pods = (case.job.wanted or 0) > 1
+    runs_in_turn = can_start_with_fewer and has_several_pods and within_limits > 0 and not of_parts
+    rows = [
+        gap.as_row()
+        if gap in of_parts
+        else _row_of_pods(case, gap, uses[gap.quota.name], users, runs_in_turn=runs_in_turn)
+        for gap in gaps
+    ]
     agrees = None
     if refusal is not None and count is not None:
         agrees = any(
             gap.quota.name == refusal.name and gap.name in refusal.quota_quantities("limited") for gap in gaps
         )
-    shares = {gap: _usage_by_job(gap, uses[gap.quota.name], users) for gap in gaps}
-    jobs = [
-        job
-        for job in dict.fromkeys(job for each in shares.values() for job, _ in each.most_common())
-        if job != case.ref
-    ]
+    jobs = list(dict.fromkeys(job for row in rows for job in row.holders))
 
     def frees_enough_quota(ended: Collection[Ref]) -> bool:
-        return all(
-            gap.used - sum(share[job] for job in ended) + gap.needed <= gap.hard
-            for gap, share in shares.items()
-        )
+        return all(row.fits_without(ended) for row in rows)
 
+    objection = Objection((), (raise_quotas_remedy(gaps),))
     finding = creation_refused_finding(
-        case,
-        Code.CREATION_QUOTA_EXCEEDED,
-        count,
-        [Objection(tuple(clauses), (raise_quotas_remedy(gaps),))],
-        refusal,
-        agrees=agrees,
+        case, Code.CREATION_QUOTA_EXCEEDED, count, [objection], refusal, agrees=agrees
     )
+    finding = with_quota_rows(finding, rows, runs_in_turn=runs_in_turn)
     needs_all = case.job.needs_room_for_all and not case.job.bound
     finding = replace(finding, never=needs_all and any(gap.needed > gap.hard for gap in gaps))
     if finding.never and case.level and not of_parts:
         from ganger.why.case.job_edits import fewer_pods_remedy
 
-        whole = {name: hard_limits(quota) for name, quota in quotas.items()}
-        too_many = sum(each.number for each in demands) - sum(count_pods_within_quota(demands, whole))
+        too_many = sum(each.number for each in demands) - within_limits
         finding = replace(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
@@ -243,19 +229,25 @@ def _quota_exceeded_finding(
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
 
 
-def _quota_shortages(
+def with_quota_rows(refused: Finding, rows: Sequence[QuotaRow], *, runs_in_turn: bool = False) -> Finding:
+    """Return a finding that leads with the figures of `rows`, and then says what cannot be created."""
+    shortage = QuotaShortage(rows=deciding_rows(rows), runs_in_turn=runs_in_turn)
+    return replace(refused, clauses=(refused.summary,)).with_shortage(shortage)
+
+
+def _quota_gaps(
     case: Case,
     demands: Sequence[QuotaDemand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
-    of_parts: Sequence[QuotaShortage],
-) -> list[QuotaShortage]:
+    of_parts: Sequence[QuotaGap],
+) -> list[QuotaGap]:
     """Return each resource for which `demands` exceed a quota, the scarcest first."""
     gaps = list(of_parts)
     for quota, manifest in quotas.items():
         used, needed = uses[quota].total(), total_quota_demand(demands, quota)
         gaps += [
-            QuotaShortage(_quota_ref(case, quota), name, hard, used[name], needed[name])
+            QuotaGap(_quota_ref(case, quota), name, hard, used[name], needed[name])
             for name, hard in hard_limits(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
@@ -267,16 +259,17 @@ def _quota_finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
         parse_quota_amounts(refusal.quota_quantities(word)) for word in ("limited", "used", "requested")
     )
     quota = _quota_ref(case, refusal.name)
-    clauses = tuple(
-        QuotaShortage(quota, name, hard[name], used.get(name, 0), requested.get(name, 0)).shortage_clause
-        for name in hard
-    )
+    names = sorted(hard, key=lambda name: gpus_first_key(base_resource_name(name)))
+    gaps = (QuotaGap(quota, name, hard[name], used.get(name, 0), requested.get(name, 0)) for name in names)
+    rows = [replace(gap.as_row(), is_minimum=True) for gap in gaps]  # the Event counts only one Pod
     remedy = Remedy(
         kind=Fix.RAISE_QUOTA, phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
     finding = creation_refused_finding(
-        case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal
+        case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection((), (remedy,))], refusal
     )
+    if rows:
+        finding = with_quota_rows(finding, rows)
     never = any(requested.get(name, 0) > hard[name] for name in hard)
     return replace(finding, never=never, is_unmodelled=not never)
 
@@ -297,25 +290,30 @@ def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     return users | {pod.key: case.ref for pod in case.job.pods}
 
 
-def _usage_by_job(gap: QuotaShortage, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
+def _usage_by_job(gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
     shares: Counter[Ref] = Counter()
     for pod, usage in use.pods:
         shares[users[pod.key]] += usage.get(gap.name, 0)
     return +shares
 
 
-def _describe_quota_users(case: Case, gap: QuotaShortage, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
+def _row_of_pods(
+    case: Case, gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref], *, runs_in_turn: bool
+) -> QuotaRow:
+    """Return the row of a resource that Pods use, with their jobs as its holders."""
+    row = gap.as_row()
     shares = _usage_by_job(gap, use, users)
-    order = sorted(shares, key=lambda job: (job != case.ref, -shares[job], job))
-    parts: list[Phrase] = [
-        (f"{gap.format_amount(shares[job])} by ", "this job" if job == case.ref else job) for job in order
-    ]
-    if unseen := use.unseen[gap.name]:
-        parts.append((f"{gap.format_amount(unseen)} by Pods that were not read",))
-    return join_first_few(parts)
+    own = shares.pop(case.ref, 0)
+    room = {Horizon.NOW: row.room[Horizon.NOW]}
+    has_leaving_pods = own > 0 and any(pod.deletion or pod.terminal for pod in case.job.pods)
+    if not (runs_in_turn or has_leaving_pods):
+        room[Horizon.IF_EMPTY] = gap.hard - own
+    order = sorted(shares, key=lambda job: (-shares[job], job))
+    holders = {job: QuotaHolder(shares[job]) for job in order}
+    return replace(row, own=own, is_additional=False, room=room, holders=holders, unread=use.unseen[gap.name])
 
 
-def raise_quotas_remedy(gaps: Sequence[QuotaShortage]) -> Remedy:
+def raise_quotas_remedy(gaps: Sequence[QuotaGap]) -> Remedy:
     """Return a remedy that raises every exceeded quota to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:

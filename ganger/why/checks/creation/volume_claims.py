@@ -22,7 +22,7 @@ from ganger.domain.workloads.creation.missing_pods import spare_pod_count
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.limit_range import relax_bound_remedy
-from ganger.why.checks.creation.resource_quota import QuotaShortage, raise_quotas_remedy
+from ganger.why.checks.creation.resource_quota import QuotaGap, raise_quotas_remedy, with_quota_rows
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
@@ -44,24 +44,31 @@ class VolumeClaimsRefusedCheck(CreationCheck):
         claims = [
             each for pods in roles for each in claims_for_missing_pods(case.state, case.job, pods, default)
         ]
-        for code, objections in zip(self.codes, (_quota_objections, _limit_range_objections), strict=True):
-            if claims and (found := list(objections(case, claims))):
-                summary = ("the PersistentVolumeClaims of its Pods cannot be created",)
-                yield replace(creation_refused_finding(case, code, None, found, None), summary=summary)
+        if not claims:
+            return
+        quota_code, limit_range_code = self.codes
+        if gaps := _quota_gaps(case, claims):
+            finding = _claims_refused_finding(case, quota_code, [Objection((), (raise_quotas_remedy(gaps),))])
+            yield with_quota_rows(finding, [gap.as_row() for gap in gaps])
+        if objections := list(_limit_range_objections(case, claims)):
+            yield _claims_refused_finding(case, limit_range_code, objections)
 
 
-def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
-    needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaShortage]()
+def _claims_refused_finding(case: Case, code: str, objections: Sequence[Objection]) -> Finding:
+    summary = ("the PersistentVolumeClaims of its Pods cannot be created",)
+    return replace(creation_refused_finding(case, code, None, objections, None), summary=summary)
+
+
+def _quota_gaps(case: Case, claims: Sequence[NewClaims]) -> list[QuotaGap]:
+    needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaGap]()
     for quota in filter(is_quota_on_claims, case.objects(RESOURCE_QUOTA)):
         used = quota_used_by_claims((case.original or case).state, case.state, quota)
         ref = Ref(RESOURCE_QUOTA.name, case.ref.namespace, quota["metadata"]["name"])
         every = (
-            QuotaShortage(ref, name, hard, used[name], needed[name])
-            for name, hard in hard_limits(quota).items()
+            QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_limits(quota).items()
         )
         gaps += (gap for gap in every if gap.needed and gap.used + gap.needed > gap.hard)
-    if gaps:
-        yield Objection(tuple(gap.shortage_clause for gap in gaps), (raise_quotas_remedy(gaps),))
+    return gaps
 
 
 def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:

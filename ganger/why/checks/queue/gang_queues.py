@@ -4,7 +4,6 @@ The configuration of their schedulers is not in the objects. So a finding states
 """
 
 from abc import abstractmethod
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from typing import ClassVar, Final
@@ -16,12 +15,14 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
+from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
+from ganger.domain.quota.volcano import CLUSTER, OVERCOMMIT, SHARE
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
@@ -34,6 +35,9 @@ from ganger.why.checks.awaited.quota_users import (
 from ganger.why.checks.check import Check
 
 UNREADABLE: Final = "queue.unreadable"
+_OF_CLUSTER: Final = (CLUSTER, OVERCOMMIT)
+_CHANGING: Final = (SHARE, OVERCOMMIT)
+"""The rules whose limits can rise when other jobs end."""
 
 
 class GangQueueCheck(Check):
@@ -147,48 +151,65 @@ class GangQueueCheck(Check):
     def over_limit_findings(
         self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
     ) -> Iterator[Finding]:
-        """Yield one finding for each exceeded queue limit, GPUs first."""
-        for over in sorted(overruns, key=lambda each: gpus_first_key(each.resource)):
-            used, asked = (amount_text(over.resource, each) for each in (over.used, over.asked))
-            above = "" if over.queue == gang.queue else f", above its queue {gang.queue},"
-            whose = ("the cluster",) if over.rule == OVERCOMMIT else (queue_ref(over.queue),)
-            clauses: list[Phrase] = [
-                (*whose, f"{above} ", *self.limit_text(tree, gang, over)),
-                (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
-            ]
-            remedies = list(self.lift_limit_remedies(case, tree, gang, over))
-            lacking = over.used + over.asked - over.limit
-            if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
-                others.sort(key=lambda pair: -pair[1])
-                clauses.append(
-                    (
-                        "used by ",
-                        *join_first_few(
-                            _describe_quota_user(*each, over.resource, case.now) for each in others
-                        ),
-                    )
-                )
-                remedies[:0] = self._delete_abandoned_remedies(others, lacking)
-            finding = Finding(
-                code=Code.QUEUE_OVER_LIMIT,
-                status=Effect.BLOCKS,
-                summary=(f"{self.reader.system} keeps it waiting",),
-                clauses=(*clauses, (f"assumed: {self.reader.describe_assumed_config(tree)}",)),
-                remedies=tuple(remedies),
-                never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),
-            )
-            yield _with_jobs_to_wait_for(case, finding, others, lacking)
+        """Yield one finding for all exceeded limits, if there are any."""
+        if not overruns:
+            return
+        overruns = sorted(overruns, key=lambda each: gpus_first_key(each.resource))
+        rows = [self._make_row(case, tree, gang, over) for over in overruns]
+        shortage = QuotaShortage(rows=deciding_rows(rows))
+        named = [over for over, row in zip(overruns, rows, strict=True) if row in shortage.rows]
+        ancestors = dict.fromkeys(
+            over.queue for over in named if over.queue != gang.queue and over.rule not in _OF_CLUSTER
+        )
+        clauses: list[Phrase] = [(queue_ref(name), f" is above its queue {gang.queue}") for name in ancestors]
+        remedies = list(self._delete_abandoned_remedies(gang, overruns))
+        for over in overruns:
+            remedies += self.lift_limit_remedies(case, tree, gang, over)
+        finding = Finding(
+            code=Code.QUEUE_OVER_LIMIT,
+            status=Effect.BLOCKS,
+            summary=(),
+            clauses=(*clauses, (f"assumed: {self.reader.describe_assumed_config(tree)}",)),
+            remedies=tuple({each.phrase: each for each in remedies}.values()),
+            never=any(over.asked > over.limit and over.rule not in _CHANGING for over in overruns),
+        )
+        yield _with_jobs_to_wait_for(case, finding.with_shortage(shortage), rows)
+
+    def _make_row(self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> QuotaRow:
+        own = sum(amount for each, amount in over.holders if each.uid == gang.uid)
+        room = {Horizon.NOW: max(over.limit - over.used, 0)}
+        if over.rule not in _CHANGING and (not own or len(gang.bound) < (case.job.needed or 0)):
+            room[Horizon.IF_EMPTY] = over.limit - own
+        owner: Phrase = (f"{self.reader.system}'s ", queue_ref(over.queue))
+        if over.rule in _OF_CLUSTER:
+            owner = (f"by {self.reader.system}'s count, the cluster",)
+        return QuotaRow(
+            owner=owner,
+            resource=over.resource,
+            counted_as=CPU if over.resource == GPU else over.resource,
+            needed=over.asked,
+            own=own,
+            room=room,
+            limit=over.limit,
+            used=over.used,
+            rule=self.describe_rule(tree, over),
+            holders=_find_holders(case, gang, over),
+        )
 
     def _delete_abandoned_remedies(
-        self, users: Sequence[tuple[QueuedGang, int]], lacking: int
+        self, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
     ) -> Iterator[Remedy]:
         """Yield the remedy to delete just enough PodGroups without Pods, which never end by themselves."""
-        refs = []
-        for gang, amount in users:
-            if gang.is_abandoned and lacking > 0:
-                refs.append(Ref.parse(gang.job))
-                lacking -= amount
-        if refs and lacking <= 0:
+        refs: dict[Ref, None] = {}
+        for over in overruns:
+            lacking = over.used + over.asked - over.limit
+            for other, amount in _other_gangs(gang, over):
+                if other.is_abandoned and lacking > 0:
+                    refs[Ref.parse(other.job)] = None
+                    lacking -= amount
+            if lacking > 0:
+                return
+        if refs:
             yield Remedy(
                 kind=Fix.DELETE_OBJECT,
                 phrase=("delete ", *join_first_few((each,) for each in refs), ", if no job will use it"),
@@ -200,8 +221,8 @@ class GangQueueCheck(Check):
             )
 
     @abstractmethod
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
-        """Describe a queue's limit, such as `may use 4 gpu (spec.resources.gpu.limit)`."""
+    def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:
+        """Name the exceeded limit, such as `the Queue's spec.capability`."""
 
     @abstractmethod
     def lift_limit_remedies(
@@ -234,30 +255,36 @@ def raise_queue_field_remedy(
     )
 
 
-def _with_jobs_to_wait_for(
-    case: Case, finding: Finding, users: Sequence[tuple[QueuedGang, int]], lacking: int
-) -> Finding:
+def _with_jobs_to_wait_for(case: Case, finding: Finding, rows: Sequence[QuotaRow]) -> Finding:
     """Add to `finding` which jobs must end to free enough quota."""
     if not (finding.is_contention and should_examine_other_jobs(case)):
         return finding
-    used: Counter[Ref] = Counter()
-    for index, (gang, amount) in enumerate(users):
-        pod = gang.bound[0][0] if gang.bound else next(iter(gang.needed), None)
-        # The owner of a PodGroup may be only a part of a job.
-        if pod is not None and index < MAX_EXAMINED_JOBS:
-            used[case.job_of(case.state.pods[pod])] += amount
-        elif not gang.is_abandoned:
-            used[Ref.parse(gang.job)] += amount
+    jobs = list(dict.fromkeys(job for row in rows for job in row.holders))
     return with_quota_user_advice(
-        case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking
+        case, finding, jobs, lambda ended: all(row.fits_without(ended) for row in rows)
     )
 
 
-def _describe_quota_user(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
-    idle = ", without Pods" if gang.is_abandoned else ""
-    return Ref.parse(
-        gang.job
-    ), f" ({amount_text(resource, amount)}{for_duration_suffix(gang.since, now)}{idle})"
+def _other_gangs(gang: QueuedGang, over: QuotaOverrun) -> list[tuple[QueuedGang, int]]:
+    """Return the other gangs that count against a limit, with their amounts, the largest first."""
+    others = ((each, amount) for each, amount in over.holders if each.uid != gang.uid)
+    return sorted(others, key=lambda usage: -usage[1])
+
+
+def _find_holders(case: Case, gang: QueuedGang, over: QuotaOverrun) -> dict[Ref, QuotaHolder]:
+    holders: dict[Ref, QuotaHolder] = {}
+    examined = MAX_EXAMINED_JOBS if case.shared is None else 0
+    for index, (other, amount) in enumerate(_other_gangs(gang, over)):
+        job = Ref.parse(other.job)
+        pod = other.bound[0][0] if other.bound else next(iter(other.needed), None)
+        if pod is not None and index < examined:  # the owner of a PodGroup may be only a part of a job
+            job = case.job_of(case.state.pods[pod])
+        holders[job] = QuotaHolder(
+            amount=amount + (holders[job].amount if job in holders else 0),
+            age=for_duration_suffix(other.since, case.now),
+            remark="without Pods" if other.is_abandoned else "",
+        )
+    return holders
 
 
 def queue_ref(name: str) -> Ref:

@@ -88,10 +88,9 @@ class KaiQueueCheck(GangQueueCheck):
                     why, ("put ", queue_ref(other.name), " in the pool of the queues below it")
                 )
 
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
-        only = " for jobs that are not preemptible, like this one" if over.rule == QUOTA else ""
-        most = f"{amount_text(over.resource, over.limit)} {over.resource}"
-        return (f"may use {most} (spec.resources.{over.resource}.{over.rule}){only}",)
+    def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:
+        only = "for jobs that are not preemptible, like this one, " if over.rule == QUOTA else ""
+        return (f"{only}the Queue's spec.resources.{over.resource}.{over.rule}",)
 
     def lift_limit_remedies(
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun

@@ -5,8 +5,6 @@ from collections.abc import Iterator
 from functools import partial
 from heapq import nlargest
 
-from msgspec.structs import replace
-
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
@@ -58,10 +56,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             gang = _with_reduced_min_resources(case, gang)
         overruns = exceeded_volcano_limits(tree, gang)
         if not overruns and (over := _cluster_size_overrun(case, tree, gang)) is not None:
-            is_small = over.asked > over.limit
-            summary = f"Volcano finds the cluster too {'small' if is_small else 'full'} for it"
-            for found in self.over_limit_findings(case, tree, gang, [over]):
-                yield replace(found, summary=(summary,), never=is_small)
+            yield from self.over_limit_findings(case, tree, gang, [over])
             return
         if not overruns and case.unit is not None and case.unit.scheduling_state is SchedulingState.FITS:
             overruns = list(exceeded_weighted_shares(tree, gang))  # without room, the share only repeats that
@@ -91,23 +86,26 @@ class VolcanoQueueCheck(GangQueueCheck):
             )
             yield ("Volcano does not reclaim by default",)
 
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
-        most = f"may use {amount_text(over.resource, over.limit)} {over.resource}"
+    def describe_rule(self, tree: GangQueues, over: QuotaOverrun) -> Phrase:
         if over.rule == OVERCOMMIT:
-            return (f"{most} (the plugin overcommit), and each PodGroup that is Inqueue counts",)
+            return ("the plugin overcommit counts each PodGroup that is Inqueue, and its limit",)
         if over.rule == CLUSTER:
-            return (f"{most}, which is all that the nodes have",)
+            return ("the total of all nodes",)
         if over.rule == CAPABILITY:
-            return (f"{most} (spec.capability)",)
+            return ("the Queue's spec.capability",)
         if over.rule == GUARANTEES:
-            return (f"{most}: the rest is guaranteed to ", *_list_siblings_with_guarantee(tree, over))
+            return (
+                "beside what is guaranteed to ",
+                *_list_siblings_with_guarantee(tree, over),
+                ", the limit",
+            )
         rivals = {
             each.queue
             for each in tree.gangs.values()
             if over.resource in each.allocated or over.resource in each.pending
         }
         names = join_first_few((queue_ref(name),) for name in sorted(rivals - {over.queue}))
-        return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
+        return ("the Queue's share by spec.weight", *((" beside ", *names) if names else ()))
 
     def lift_limit_remedies(
         self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
@@ -17,6 +18,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
 from ganger.why.checks.shortage.capacity import NodeCapacity
@@ -45,7 +47,10 @@ def with_holders(case: Case, finding: Finding, occupants: Occupants) -> Finding:
         return finding
     if isinstance(finding.shortage, QuotaShortage):
         return finding.with_shortage(with_quota_holders_sorted(finding.shortage, occupants))
-    shortage = find_shortage(case, [finding.shortage.horizon], occupants)
+    if finding.code == Code.QUEUE_TOPOLOGY:
+        shortage = find_kueue_domain_shortage(case, finding.shortage.horizon, occupants)
+    else:
+        shortage = find_shortage(case, [finding.shortage.horizon], occupants)
     return finding if shortage is None else finding.with_shortage(shortage)
 
 
@@ -70,6 +75,20 @@ def find_shortage(
     if shortage is None or shortage.never:
         return shortage
     return replace(shortage, runs_in_turn=max(case.job.wanted or 0, len(case.job.pods)) > 1)
+
+
+def find_kueue_domain_shortage(
+    case: Case, horizon: Horizon, occupants: Occupants | None = None
+) -> NodeShortage | None:
+    """Return the shortage for which Kueue finds no topology domain; None if Kueue counts differently."""
+    from ganger.why.checks.shortage.kueue_domains import first_refused_pod_set
+
+    if (queued := queued_workload(case)) is None or (refused := first_refused_pod_set(queued)) is None:
+        return None
+    if (waiting := _waiting_pods(case)) is None or not _can_count(waiting):
+        return None
+    shortage = shortage_of_demands(case, waiting, [refused.demand], [horizon], occupants)
+    return shortage if shortage is not None and refused.is_explained_by(shortage) else None
 
 
 def exceeds_empty_nodes(state: State, demands: Sequence[Demand]) -> bool:

@@ -7,13 +7,12 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Fix
-from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
-from ganger.domain.kube.ages import for_duration_suffix
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
-from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.kube.wording import first_few
 from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, total_request
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, total_request
 from ganger.domain.workloads.controllers.scale_up import autoscaler_of
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
@@ -33,6 +32,7 @@ from ganger.why.checks.queue.kueue.more_quota import (
     request_of_workload,
     workloads_above_threshold,
 )
+from ganger.why.checks.queue.kueue.quota_rows import kueue_quota_shortage
 from ganger.why.checks.queue.kueue.remedies import (
     editable_resource_groups,
     raise_quota_remedy,
@@ -40,7 +40,6 @@ from ganger.why.checks.queue.kueue.remedies import (
     switch_queue_remedies,
 )
 
-_MAX_NAMED_USERS: Final = 3
 _EXCLUSION_TEXTS: Final = {
     "nodeSelector": "its nodeLabels contradict the nodeSelector of the Pods",
     "nodeAffinity": "its nodeLabels contradict the node affinity of the Pods",
@@ -75,45 +74,40 @@ class KueueQuotaCheck(Check):
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
         exceeds = (any(each.request > each.most for each in short) for short in short_flavors)
         never = is_plain and bool(short_flavors) and all(exceeds)
-        clauses: list[Phrase] = []
-        # Then it does not matter why the others are out.
-        may_serve = any(each.fits_if_quota_is_unused for each in failed)
-        for grade in sorted(
-            failed, key=lambda each: each.out in _EXCLUDED_BY_JOB or (may_serve and bool(each.out))
-        ):
-            clauses += _why_flavor_fails_clauses(queued, queue, grade, is_only=len(failed) == 1)
         rules = [
             *admission.protected,
-            *(p for each in failed for r in lacking_resources(each) for p in r.protected),
+            *(rule for short in short_flavors for each in short for rule in each.protected),
         ]
-        # The rule that decides stands before the users of the quota: a short answer cuts the last clauses.
-        deciding = (
-            each
-            for each in rules
-            if not never and (each.rule != "reclaimWithinCohort" or _has_lent_needed_quota(queued, queue))
-        )
-        place = 1 if sum(map(bool, map(lacking_resources, failed))) == 1 else len(clauses)
-        clauses[place:place] = filter(
-            None, (_cached_no_preemption_clause(queued, queue, each) for each in deciding)
-        )
-        clauses[:0] = _prior_pod_set_quota_clauses(queued, failed)
-        remedies = list(kueue_quota_remedies(queued, queue, rules)) if queued.should_search_remedies else []
-        if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
-            clauses[:0] = _no_reclaim_clauses(queued, queue, borrowed)
-            if queued.should_search_remedies:
-                remedies.insert(
-                    0,
-                    replace(
-                        raise_quota_remedy(queued, queue.node, "nominalQuota", borrowed), is_exact_repair=True
-                    ),
-                )
-        found_short = kueue_finding(
-            queued,
-            Code.QUEUE_QUOTA_EXCEEDED if short_flavors else Code.QUEUE_NO_FLAVOR,
-            list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
-            remedies,
-        )
-        yield _with_jobs_to_wait_for(queued, queue, replace(found_short, never=never))
+        borrowed = _borrowing_that_forbids_reclaim(queued, queue, rules)
+        clauses = [
+            *_no_reclaim_clauses(queued, queue, borrowed),
+            *_prior_pod_set_quota_clauses(queued, failed),
+            *_preemption_rule_clauses(queued, queue, () if never else rules),
+            *(clause for short in short_flavors for clause in _too_few_nodes_clauses(queued, short)),
+            *_other_flavor_clauses(queued, queue),
+        ]
+        remedies = []
+        if queued.should_search_remedies:
+            if borrowed:
+                raised = raise_quota_remedy(queued, queue.node, "nominalQuota", borrowed)
+                remedies.append(replace(raised, is_exact_repair=True))
+            remedies += kueue_quota_remedies(queued, queue, rules)
+        if (shortage := kueue_quota_shortage(queued, queue)) is None:
+            clauses = clauses or [(f"no flavor of ClusterQueue {queue.name} serves it",)]
+            yield kueue_finding(queued, Code.QUEUE_NO_FLAVOR, clauses, remedies)
+            return
+        finding = kueue_finding(queued, Code.QUEUE_QUOTA_EXCEEDED, list(dict.fromkeys(clauses)), remedies)
+        yield _with_jobs_to_wait_for(queued, queue, replace(finding.with_shortage(shortage), never=never))
+
+
+def _preemption_rule_clauses(
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
+) -> Iterator[Phrase]:
+    for protected in rules:
+        if protected.rule == "reclaimWithinCohort" and not _has_lent_needed_quota(queued, queue):
+            continue
+        if clause := _cached_no_preemption_clause(queued, queue, protected):
+            yield clause
 
 
 def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
@@ -152,6 +146,8 @@ def _borrowing_that_forbids_reclaim(
 def _no_reclaim_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, borrowed: dict[FlavorResource, int]
 ) -> Iterator[Phrase]:
+    if not borrowed:
+        return
     yield (
         (
             f"it may not take back lent quota, "
@@ -178,8 +174,17 @@ def _prior_pod_set_quota_clauses(queued: QueuedWorkload, failed: Sequence[Flavor
             yield (f"{first}, then comes pod set {failed[0].pod_set}",)
 
 
+def _other_flavor_clauses(queued: QueuedWorkload, queue: ClusterQueue) -> Iterator[Phrase]:
+    """Yield why flavors fail for other reasons than quota. Exclusions matter only if no flavor is left."""
+    failed = queued.failed_flavor_attempts
+    is_flavor_left = any(each.fits_if_quota_is_unused for each in failed)
+    for grade in sorted(failed, key=lambda each: each.out in _EXCLUDED_BY_JOB):
+        if not (grade.out and is_flavor_left):
+            yield from _why_flavor_fails_clauses(queued, queue, grade)
+
+
 def _why_flavor_fails_clauses(
-    queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade, *, is_only: bool
+    queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade
 ) -> Iterator[Phrase]:
     if (grade.taint or grade.out == "nodeSelector") and (labels := contradicted_labels(queued, grade.flavor)):
         key, (selected, has) = next(iter(labels.items()))
@@ -190,149 +195,16 @@ def _why_flavor_fails_clauses(
         yield (f"flavor {grade.flavor} is out: {_EXCLUSION_TEXTS[grade.out]}",)
     elif grade.grade is FitGrade.FITS:
         yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
-    short = sorted(lacking_resources(grade), key=lambda each: gpus_first_key(each.pair.resource))
-    # Beside a request that exceeds the whole quota, what is short today does not matter.
-    has_others = any(lacking_resources(each) for each in queued.failed_flavor_attempts if each is not grade)
-    short = [each for each in short if each.request > each.most][: 1 if has_others else None] or short
-    lead = "" if is_only else f"in flavor {grade.flavor}, "
-    for each in short:
-        yield (lead + _describe_quota_shortage(queued, queue, each),)
-    for each in short[:1]:
-        # The unit is left out after the figures of today's use of the same resource.
-        unit = f" {each.pair.resource}" if len(short) > 1 or each.request > each.most else ""
-        yield from _limiting_quota_clauses(queued, queue, each, unit)
-        if each.request <= each.most:
-            yield from _cached_quota_user_clauses(queued, queue, each, unit)
-        yield from _too_few_nodes_clauses(queued, each, unit)
 
 
-def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
+def _too_few_nodes_clauses(queued: QueuedWorkload, lacking: Sequence[ResourceGrade]) -> Iterator[Phrase]:
     """Yield a clause if all nodes of the flavor together have less than the job requests, for good."""
+    short = min(lacking, key=lambda each: gpus_first_key(each.pair.resource))
     flavor, resource = short.pair
     amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
     has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
     if 0 < has < short.request and not autoscaler_of((queued.case.original or queued.case).state):
-        yield (f"the nodes of flavor {flavor} have only {format_amount(resource, has)}{unit} in all",)
-
-
-def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
-    resource = short.pair.resource
-    own = request_of_workload(queued, queue, short)
-    needs = f"it needs {format_amount(resource, own)} {resource}"
-    if own < (whole := total_request(queued.workload.pod_sets, resource)):
-        needs += f" here, and {format_amount(resource, whole)} in all"
-    nominal = queued.quota_tree.nominal_quota(queue.node, short.pair)
-    used = queued.quota_tree.used(queue.node, short.pair)
-    unused = max(nominal - used, 0)
-    if short.request <= short.most and (short.free > unused or used > nominal):
-        quota = f"{format_amount(resource, used)} of its nominalQuota of {format_amount(resource, nominal)}"
-        free, more = format_amount(resource, unused), format_amount(resource, short.free - unused)
-        has = f"uses {quota}: it has {free} free, and may borrow {more} more"
-    elif short.request <= short.most:
-        has = (
-            f"has {format_amount(resource, short.free)} free, "
-            f"of a nominalQuota of {format_amount(resource, nominal)}"
-        )
-        has += f"; it has lent {format_amount(resource, unused - short.free)}" if short.free < unused else ""
-    elif short.most == nominal:
-        has = f"has a nominalQuota of {format_amount(resource, nominal)}"
-    else:
-        more = format_amount(resource, short.most - nominal)
-        has = f"has a nominalQuota of {format_amount(resource, nominal)} and can borrow {more}"
-    return f"{needs}; ClusterQueue {queue.name} {has}"
-
-
-def _limiting_quota_clauses(
-    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
-) -> Iterator[Phrase]:
-    limit, pair, tree = short.limit, short.pair, queued.quota_tree
-    if limit is None:
-        return
-    name, amount = f"{limit.node.kind} {limit.node.name}", format_amount(pair.resource, limit.amount) + unit
-    if limit.field == "borrowingLimit":
-        yield (f"{name} has a borrowingLimit of {amount}",)
-    elif limit.node != queue.node:
-        used = format_amount(pair.resource, tree.used(limit.node, pair))
-        yield (
-            f"{name} shares {amount}"
-            + (f", of which {used} are in use" if short.request <= short.most else ""),
-        )
-        keepers = [
-            each
-            for each in tree.queues_under(limit.node)
-            if each != queue.node and tree.unlendable_quota(each, pair)
-        ]
-        for each in keepers[:_MAX_NAMED_USERS]:
-            kept = format_amount(pair.resource, tree.unlendable_quota(each, pair))
-            yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
-
-
-def _cached_quota_user_clauses(
-    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
-) -> tuple[Phrase, ...]:
-    """Return clauses naming the queues and jobs that use the quota, cached across all waiting jobs."""
-    alike = (
-        _quota_user_clauses,
-        queue.name,
-        short.pair,
-        short.limit and short.limit.node,
-        unit,
-        queued.own_reserved_workloads,
-    )
-    return queued.case.cached_for_all_jobs(
-        lambda _: tuple(_quota_user_clauses(queued, queue, short, unit)), alike
-    )
-
-
-def _quota_user_clauses(
-    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
-) -> Iterator[Phrase]:
-    pair, tree = short.pair, queued.quota_tree
-    others = (
-        []
-        if short.limit is None
-        else [each for each in tree.queues_under(short.limit.node) if each != queue.node]
-    )
-    borrowers = sorted(
-        (each for each in others if tree.borrowed(each, pair)), key=lambda q: -tree.borrowed(q, pair)
-    )
-    for each in borrowers[:_MAX_NAMED_USERS]:
-        borrowed = format_amount(pair.resource, tree.borrowed(each, pair))
-        yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
-    by_job: dict[Ref, list[KueueWorkload]] = {}  # a Deployment has a Workload for each Pod
-    for user in queued.other_quota_users(short):
-        by_job.setdefault(queued.job_of(user.key), []).append(user)
-    largest = sorted(by_job.values(), key=lambda some: -_quota_used_by(some, pair))[:_MAX_NAMED_USERS]
-    users = [_describe_quota_user(queued, some, pair, unit) for some in largest]
-    named = {*(each.key for some in largest for each in some), *queued.own_reserved_workloads}
-    sharing = (each for node in (queue.node, *others) for each in tree.workloads_with_quota(node, pair))
-    if rest := [each for each in sharing if each.key not in named] if users else []:
-        amount = format_amount(pair.resource, _quota_used_by(rest, pair))
-        number = len({queued.job_of(each.key) for each in rest})
-        users.append((f"{number} more {by_count(number, 'uses', 'use')} {amount}{unit}",))
-    if users:
-        yield join_phrases(users, "; ")
-
-
-def _quota_used_by(workloads: Sequence[KueueWorkload], pair: FlavorResource) -> int:
-    return sum(each.reservation.usage[pair] for each in workloads if each.reservation)
-
-
-def _describe_quota_user(
-    queued: QueuedWorkload, workloads: Sequence[KueueWorkload], pair: FlavorResource, unit: str
-) -> Phrase:
-    user, quota = workloads[0], workloads[0].reservation
-    assert quota is not None
-    text = f" uses {format_amount(pair.resource, _quota_used_by(workloads, pair))}{unit}"
-    text += for_duration_suffix(quota.since_us, queued.case.now)
-    pods = [pod for pod in queued.queues.pods_of(user.key) if not pod.terminal]
-    if user.evicted:
-        text += ", and is being evicted"
-    elif pending := [name for name, state in user.checks.items() if state != "Ready"]:
-        text += f", and waits for AdmissionCheck {pending[0]}"
-    elif pods and not any(pod.phase == "Running" for pod in pods):
-        text += ", but none of its Pods runs"
-    return queued.job_of(user.key), text
+        yield (f"the nodes of flavor {flavor} have only {format_amount(resource, has)} {resource} in all",)
 
 
 def _cached_no_preemption_clause(

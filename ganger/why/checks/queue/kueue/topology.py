@@ -9,6 +9,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.wording import compress_names, count_noun, first_few
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
@@ -18,6 +19,7 @@ from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.shortage.record import find_kueue_domain_shortage
 
 
 class KueueTopologyCheck(Check):
@@ -95,31 +97,29 @@ def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: 
 def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
     from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
-    sets = {each.name: each for each in queued.workload.pod_sets}
+    # The count on the nodes needs a copy of the cluster, which is too slow for a list of all jobs.
+    shortage = find_kueue_domain_shortage(queued.case, Horizon.NOW) if queued.should_search_remedies else None
     clauses: list[Phrase] = []
     remedies: list[Remedy] = []
-    for chosen in queued.admission.grades:
-        if not chosen.chosen or queued.objects.flavors[chosen.flavor].topology is None:
-            continue
-        pods, flavor = sets[chosen.pod_set], chosen.flavor
-        domains = queued.topology_room.room_by_domain(queued.workload, pods, flavor)
-        best = max(sorted(domains), key=domains.__getitem__, default="")
-        if (room := domains.get(best, 0)) >= pods.count:
-            continue
-        where = f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
+    for index, (pods, flavor, domains) in enumerate(queued.pod_sets_without_domain):
         closed, reopening = closed_node_clauses_and_remedy(queued, pods, flavor)
-        clauses += [
-            *_required_topology_clauses(pods),
-            (f"there is room for at most {room} of {pods.count}, in {where}",),
-        ]
-        clauses += closed
         remedies += reopening
-    clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
-    if queued.should_search_remedies and (
-        required := [each for each in sets.values() if each.required_topology]
-    ):
+        clauses += _required_topology_clauses(pods)
+        if shortage is None or index > 0:
+            best = max(sorted(domains), key=domains.__getitem__, default="")
+            where = (
+                f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
+            )
+            clauses.append((f"there is room for at most {domains.get(best, 0)} of {pods.count}, in {where}",))
+        if shortage is None or index > 0 or not shortage.rows[0].closed:
+            clauses += closed
+    if not queued.pod_sets_without_domain:
+        clauses.append(("its pod sets do not fit together into the topology of their flavors",))
+    required = [each for each in queued.workload.pod_sets if each.required_topology]
+    if queued.should_search_remedies and required:
         remedies.append(_prefer_topology_remedy(queued, required))
-    return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies)
+    finding = kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies)
+    return finding if shortage is None else finding.with_shortage(shortage)
 
 
 def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
