@@ -18,7 +18,8 @@ CASES = json.loads((FOLDER / "cases.json").read_text())
 @pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("name", CASES)
 def test_answer_has_the_right_cause_and_remedy(ganger, name):
-    case, path = CASES[name], FOLDER / f"{name}.json.gz"
+    case = CASES[name]
+    path = FOLDER / case.get("file", f"{name}.json.gz")
     code, out, _ = ganger("why", *case["ask"].split(), "-f", str(path), "--deadline", "60")
     assert code == 1
     assert [each for each in case["must"] if not re.search(each, out)] == [], out
