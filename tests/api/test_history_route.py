@@ -66,7 +66,8 @@ def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
         assert cause["summary"] in with_outlook["summary"]
-        assert set(cause["clauses"]) <= set(with_outlook["clauses"])
+        for clause, longer in zip(cause["clauses"], with_outlook["clauses"], strict=True):
+            assert longer.startswith(clause)
     assert page["next"] is None
 
 

@@ -92,7 +92,7 @@ def check_outlook(busy, own, answer):
     waits = can_start(busy, own)
     assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
     assert (headline_of(answer).state == "cannot start") != waits
-    assert answer.findings[0].summary.startswith("it waits") == waits
+    assert answer.findings[0].summary_with_standing.startswith("it waits") == waits
     assert len(remedies_of(answer, "waitForJobs")) == waits
     assert not waits or answer.would_help[0].kind == "waitForJobs"
 
@@ -109,9 +109,8 @@ def check_queue_position(busy, own, answer):
     """A wait counts the jobs ahead that would take its room, and gives a place or a time only if certain."""
     for wait in remedies_of(answer, "waitForJobs"):
         ahead, sums = jobs_ahead(busy, own), sums_after(busy, wait)
-        ((least, number),) = re.findall(
-            r"behind (at least )?(\d+) job", answer.findings[0].standing or ""
-        ) or [("", 0)]
+        standing = answer.findings[0].standing or ""
+        ((least, number),) = re.findall(r"behind (at least )?(\d+) job", standing) or [("", 0)]
         if least:
             assert 0 < int(number) < len(ahead)
         elif number:

@@ -72,7 +72,11 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
             each["spec"]["nodeName"], each["status"] = f"n{index % nodes}", {"phase": "Running"}
         before = answer([*cluster, *sample.written, *sample.children], after.subject, forks=200)
         assert after.findings[0].code == before.findings[0].code
-        counted = rf"its ({size}|{size - 1} \w+) Pods|its (worker|gpu|executor) Pod "  # all, or but its head
+        counted = f"needs {size} nodes with 8 nvidia.com/gpu, and there (is|are) only {nodes}$"
+        if gpus == 4:
+            counted = f"room for {size} Pods of 4 nvidia.com/gpu, and its nodes have room for {2 * nodes}"
+        if kind in ("Job.batch", "CronJob.batch"):
+            counted += f"|of its {size} Pods do(es)? not fit"
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
         # For a Job without indexes, `why` tests the next Pod, and `whatif` all Pods.
