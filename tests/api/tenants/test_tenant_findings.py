@@ -15,7 +15,8 @@ from support.running.tokens import bearer, require_tokens
 
 READER, ADMIN = bearer("ada"), bearer("root")
 CASES = {each.parent.name: json.loads(each.read_text()) for each in sorted(REPORTS.glob("*/case.json"))}
-SECRET = re.compile(r"\bzz[a-z]+")
+SECRET = re.compile(r"\bzz[a-z]+|\b(?:platform|scheduler-plugins)/")
+"""The names in the other tenant's copy, and the other namespaces that the findings of a report name."""
 
 
 def _serve(api, tmp_path, objects, namespace):

@@ -24,7 +24,11 @@ WITH_COMMANDS = [
     "quota-half-created",
     "suspended",
     "two-half-started",
+    "control-affinity-retired",
+    "label-retired",
 ]
+WITH_COMMANDS_FOR_KUEUE = ["kueue-priority-no-preemption"]
+"""Kueue does not run on the control plane of the tests."""
 PATHS = {
     "PriorityClass": "/apis/scheduling.k8s.io/v1/priorityclasses",
     "Node": "/api/v1/nodes",
@@ -79,7 +83,7 @@ def plane(tmp_path_factory):
 @pytest.mark.slow(one_in=9)
 @pytest.mark.parametrize("name", sorted(each.name for each in REPORTS.glob("*/")))
 def test_with_commands_lists_exactly_the_reports_with_remedy_commands(name, report):
-    assert bool(report(name)[2]) == (name in WITH_COMMANDS)
+    assert bool(report(name)[2]) == (name in WITH_COMMANDS + WITH_COMMANDS_FOR_KUEUE)
 
 
 @pytest.mark.slow(one_in=8)
@@ -106,7 +110,9 @@ def test_running_commands_of_tested_remedy_gets_job_bound(name, report, plane):
 @contextmanager
 def rebuilt(server, objects, namespace):
     client, paths = server.client, {kind: path.format(namespace) for kind, path in PATHS.items()}
-    own = next(each for each in objects if each["kind"] == "Namespace")
+    own = next(
+        each for each in objects if (each["kind"], each["metadata"]["name"]) == ("Namespace", namespace)
+    )
     applied = {"Content-Type": "application/apply-patch+yaml"}
     path = f"/api/v1/namespaces/{namespace}"
     client.patch(f"{path}?fieldManager=test&force=true", json=as_new(own), headers=applied).raise_for_status()
