@@ -21,6 +21,7 @@ from support.suite.rounds import rounds
 FOUND_FAULTS = {
     14: "a group repeats the constraint of its parent",
     23: "unhealthy GPUs are not the lasting cause",
+    25: "the smaller of two groups is nearer to a start",
     28: "the room at best was not tried",
     52: "a suitable node has no rack",
     61: "a running sibling waits for the rest of its gang",
@@ -64,7 +65,8 @@ def test_why_answers_for_every_object(seed):
         for each in objects:
             if namespace := each["metadata"].get("namespace"):
                 ref = Ref.parse(f"{each['kind']}/{namespace}/{each['metadata']['name']}")
-                answer = why_job(case.cluster, ref, now=case.now, budget=SearchBudget(30))
+                budget = SearchBudget(30 if ref.name == ROOT else 4)
+                answer = why_job(case.cluster, ref, now=case.now, budget=budget)
                 assert ref.name in str(render_why(answer))
 
 
@@ -75,10 +77,7 @@ def check_shortage(sums, shortage, asked):
     then = sums.at(shortage.horizon)
     assert not then.can_start(ROOT, asked), "a placement exists"
     if shortage.choice:
-        groups = [each.name for each in shortage.choice.groups]
-        parent = sums.path(groups[0])[1]
-        assert groups == list(filter(sums.missing, sums.children(parent)))
-        assert shortage.choice.needed == max(sums.missing(parent), 1)
+        check_choice(sums, shortage)
     assert len({each.key for each in shortage.topology}) == len(shortage.topology)
     nodes = around = frozenset(sums.nodes)
     for topology in shortage.topology:
@@ -101,6 +100,17 @@ def check_shortage(sums, shortage, asked):
             judge.check_holders()
     if shortage.topology:
         check_best_domain(sums, shortage, around)
+
+
+def check_choice(sums, shortage):
+    groups = [each.name for each in shortage.choice.groups]
+    parent = sums.path(groups[0])[1]
+    assert groups == list(filter(sums.missing, sums.children(parent)))
+    assert shortage.choice.needed == max(sums.missing(parent), 1)
+    if shortage.choice.needed == 1 and not sums.pinning_nodes(parent):
+        pods = {group: Counter(map(shape_of, sums.waiting(group))) for group in groups}
+        (shown,) = {group for part in shortage.rows[0].parts for group in sums.path(part.name)} & set(groups)
+        assert not any(pods[group] < pods[shown] for group in groups), "a smaller group is nearer to a start"
 
 
 def check_best_domain(sums, shortage, nodes):
