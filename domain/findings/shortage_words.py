@@ -204,8 +204,9 @@ def _conditions_text(row: ShortageRow, horizon: Horizon) -> str:
     text = ""
     if row.beside:
         text += f" beside {_part_names(row.beside) or 'its other Pods'}"
-    elif row.has_other_own_pods:
-        text += " beside its running Pods"
+    elif row.has_other_own_pods and horizon is not Horizon.NOW:
+        is_in_tree = any(part.group for part in row.parts)
+        text += " beside the running Pods of its tree" if is_in_tree else " beside its running Pods"
     if horizon is Horizon.AT_BEST:
         text += _AT_BEST
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.PODS:
@@ -250,16 +251,23 @@ def _describe_replicas(shortage: NodeShortage, topology: Topology, replicas: Rep
 
 def _topology_details(shortage: NodeShortage, topology: Topology) -> Iterator[Phrase]:
     domain = f"{topology.noun} {topology.domain}"
+    innermost = shortage.topology[-1]
+    if innermost.is_pinned and topology is not innermost:
+        return
     if topology.is_pinned:
         yield (f"members already run in {domain}, so the others must run there, too",)
-    elif topology is not shortage.topology[-1]:
+    elif topology is not innermost:
         who = topology.group.group or topology.group.name or "it"
         yield (who, f" must be in one {topology.noun}; these figures are for the best, {topology.domain}")
     if topology.replicas is not None:
         yield from _replica_details(shortage, topology, topology.replicas)
     if topology.passed_over:
         has = by_count(len(topology.passed_over), "has", "have")
-        yield (f"{first_few(topology.passed_over)} {has} more room now, but too little even when jobs end",)
+        if shortage.horizon is Horizon.NOW:
+            room = "more room now, but too little even when jobs end"
+        else:
+            room = "more room, but would be too small even without other jobs and services"
+        yield (f"{first_few(topology.passed_over)} {has} {room}",)
     if topology.unlabelled:
         yield (
             describe_nodes(

@@ -121,7 +121,7 @@ class RowMaker:
         return bool(nodes) and not nodes.isdisjoint(self._names(self._usable))
 
     def _unit(self, placed: AmountArray) -> Unit:
-        """Count in nodes if each Pod needs a node of its own, and each usable node could take one."""
+        """Count in nodes if each Pod needs its own node. To count empty nodes, each must take a Pod."""
         if self._need.summed:
             return Unit.AMOUNT
         if self._need.only:
@@ -130,8 +130,12 @@ class RowMaker:
             return Unit.NODES
         sizes = [self._capacity.after_daemons(name) // 2 >= amount for name, amount in self._requests.items()]
         can_share_node = np.logical_and.reduce(sizes)[self._usable if self._usable.any() else self._selected]
+        if can_share_node.any():
+            return Unit.PODS
+        if self._horizon is not Horizon.IF_EMPTY:
+            return Unit.NODES
         pods = self._capacity.room(self._need.shape, Horizon.IF_EMPTY) + placed
-        return Unit.NODES if (pods[self._usable] == 1).all() and not can_share_node.any() else Unit.PODS
+        return Unit.NODES if (pods[self._usable] == 1).all() else Unit.PODS
 
     def _closed_nodes(self) -> Iterator[NodesWithTrait]:
         for trait, nodes in self._access.closed_by.items():
