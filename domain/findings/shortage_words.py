@@ -319,12 +319,12 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
             names = first_few(compress_names(row.usable))
             yield (f"{_pods_text(row)} {verb} not fit on {usable} that it can use: {names}",)
     elif total > 1 and row.in_use:
-        verb = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
+        verbs = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
         kind = " that it selects" if row.selector else _with_gpus(row)
         nodes = f"nodes{kind}{_domain_text(shortage)}"
         unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
         share = _share_text(row.in_use, total)
-        yield (f"{share} {nodes} {by_count(row.in_use, *verb)} in use{unusable}",)
+        yield (f"{share} {nodes} {by_count(row.in_use, *verbs)} in use{unusable}",)
     yield from _unusable_node_details(row)
     if row.reserved:
         yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for another job")),)

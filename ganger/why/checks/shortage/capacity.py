@@ -11,7 +11,7 @@ from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask, NodeColumns
+from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import NodeTrait
@@ -119,7 +119,7 @@ class NodeCapacity:
         for pod in pods:
             if (row := self.columns.row.get(pod.node or "")) is not None:
                 left[row] = max(left[row] - requests[pod.spec.shape], 0)
-        return np.array(left, dtype=amounts.dtype)
+        return amount_array(left)
 
     def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
         limits = []

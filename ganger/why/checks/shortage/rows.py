@@ -11,6 +11,7 @@ import numpy as np
 from ganger.domain.findings.shortage import GangPart, Horizon, NodesWithTrait, ShortageRow, Unit
 from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import term_text
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
@@ -77,9 +78,8 @@ class RowMaker:
         selected[self._nodes] = self._access.selected[self._nodes]
         if self._need.shape.node_selector or self._need.shape.required:
             return selected
-        for resource in filter(is_accelerator, self._requests):
-            selected &= self._capacity.columns.memoized(_nodes_listing_resource, resource)
-        return selected
+        gpus = PodShape(requests=tuple((name, 1) for name in self._requests if is_accelerator(name)))
+        return selected & self._capacity.columns.memoized(_nodes_listing_resources, gpus)
 
     def _limiting_resources(self) -> list[str]:
         """Return the fewest resources that give the same room as all. GPUs lead if they alone are too few."""
@@ -221,6 +221,7 @@ class RowMaker:
         return tuple(compress(self._capacity.columns.names, nodes.tolist()))
 
 
-def _nodes_listing_resource(columns: NodeColumns, resource: str) -> Mask:
-    """Return the nodes that list `resource`, even with none left: then their devices have failed."""
-    return np.array([resource in node.allocatable for node in columns.facts], dtype=np.bool_)
+def _nodes_listing_resources(columns: NodeColumns, shape: PodShape) -> Mask:
+    """Return the nodes that list the requested resources, even with none left, as after a fault."""
+    names = {name for name, _ in shape.requests}
+    return np.array([names <= node.allocatable.keys() for node in columns.facts], dtype=np.bool_)
