@@ -344,7 +344,9 @@ def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, sub
     world.apply(x[2], wait=120)
     world.apply(y[2], wait=30)
     world.delete(POD, "x-1", wait=40)
-    assert waits_of(world, subject) == waits_of(world, "CompositePodGroup/default/top")
+    waits_of_tree = waits_of(world, "CompositePodGroup/default/top")
+    expected = [wait.replace("it needs", "CompositePodGroup top needs") for wait in waits_of_tree]
+    assert waits_of(world, subject) == expected
     *_, before, last = world.story(subject).items
     excerpt = Excerpt(world.cluster, Ref.parse(subject))
     assert build_story_page(excerpt, after=before.position).items == (last,)
