@@ -88,7 +88,7 @@ class ShortageRow(msgspec.Struct, frozen=True, kw_only=True):
     usable: tuple[str, ...]
     """The selected nodes on which a Pod could run if they were empty."""
     closed: tuple[NodesWithTrait, ...]
-    """The selected nodes that are large enough, but have a taint or a cordon."""
+    """The selected nodes with a taint or a cordon. Small nodes count only if all are closed and small."""
     too_small: tuple[NodesWithTrait, ...]
     in_use: int
     """On how many usable nodes other Pods reduce the room."""

@@ -203,9 +203,11 @@ class RowJudge:
         assert row.selector.removeprefix("pool=") == self.shape.pool
         assert set(row.gpus) == self.shape.amounts.keys() & {GPU}
         assert sorted(row.usable) == sorted(self.usable)
-        assert sorted(name for each in row.closed for name in each.names) == sorted(self.large - self.usable)
+        has_two_causes = not (self.large or self.sums.allowed(self.shape, self.selected))
+        closed = self.selected if has_two_causes else self.large - self.usable
+        assert sorted(name for each in row.closed for name in each.names) == sorted(closed)
         too_small = [name for each in row.too_small for name in each.names]
-        assert sorted(too_small) == sorted(self.selected - self.large)
+        assert sorted(too_small) == sorted(self.selected - self.large - closed)
         assert not row.reserved
         for nodes in row.closed:
             for name in nodes.names:

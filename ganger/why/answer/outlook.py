@@ -65,7 +65,7 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
     elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
         lasting = _with_lasting_domain(case, findings, lasting)
     elif counterpart is None:
-        lasting = replace(lasting, clauses=(("once running jobs have ended:",), *lasting.clauses))
+        lasting = replace(lasting, clauses=(("even after running jobs end:",), *lasting.clauses))
 
     def passes(finding: Finding) -> bool:
         is_other_cause = finding.code in prospect.lasting_codes and finding.code != lasting.code

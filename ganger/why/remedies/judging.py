@@ -128,8 +128,10 @@ def _unprove_if_needs_recovery(remedy: Remedy, case: Case, after: Case) -> Remed
 
 
 def _with_scheduler_victims(remedy: Remedy, after: Case, left: Sequence[Finding]) -> Remedy:
-    """Return the remedy with the Pods that the scheduler preempts once the job has passed its queue."""
-    preempts = any(each.code == Code.SCHEDULING_ROOM_BY_PREEMPTION for each in left)
+    """Return the remedy with the Pods that the scheduler preempts after the change."""
+    preempts = any(
+        each.code in (Code.SCHEDULING_ROOM_BY_PREEMPTION, Code.SCHEDULING_PREEMPTION) for each in left
+    )
     if remedy.evicts or not (preempts and remedy.proved):
         return remedy
     from ganger.why.remedies.job_remedies import with_victims_clause

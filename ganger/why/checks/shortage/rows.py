@@ -137,13 +137,20 @@ class RowMaker:
         pods = self._capacity.room(self._need.shape, Horizon.IF_EMPTY) + placed
         return Unit.NODES if (pods[self._usable] == 1).all() else Unit.PODS
 
+    @cached_property
+    def _closed(self) -> Mask:
+        """The nodes to name for their taint or cordon. If all are also too small, both causes matter."""
+        closed = self._selected & ~self._access.allowed
+        has_two_causes = not (self._selected & (self._access.allowed | self._is_large_enough)).any()
+        return closed if has_two_causes else closed & self._is_large_enough
+
     def _closed_nodes(self) -> Iterator[NodesWithTrait]:
         for trait, nodes in self._access.closed_by.items():
-            if names := self._names(nodes & self._selected & self._is_large_enough):
+            if names := self._names(nodes & self._closed):
                 yield NodesWithTrait(names, *trait)
 
     def _small_nodes(self) -> Iterator[NodesWithTrait]:
-        left = self._selected & ~self._is_large_enough
+        left = self._selected & ~self._is_large_enough & ~self._closed
         for resource in self._requests:
             for nodes in self._nodes_with_unhealthy_devices(resource, left):
                 left = left & ~self._capacity.columns.mask_of_names(nodes.names)

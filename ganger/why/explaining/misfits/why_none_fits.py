@@ -100,6 +100,13 @@ def _explain_by_filters(
         each for each in (nodes.nearly_suitable_nodes if nodes else ()) if _should_mention_near_node(each)
     ]
     near.sort(key=lambda each: _is_node_filter_reason(first) and each.kind is not kind)
+    rules = [each for each in (first, *others) if _is_rule_about_other_pods(each)]
+    if rules and not _is_node_filter_reason(first):
+        closed = describe_nearly_suitable(each for each in near if each.kind is not CauseKind.RESOURCES)
+        sentences = dict.fromkeys(_describe_reason(state, shape, nodes, each, is_after_own) for each in rules)
+        reasons = (*sentences, *_describe_full_nodes(shape, true_reasons))
+        found = WhyNoneFits(kind, reasons, tuple(closed), resource, near_node_and_pod_subjects(near))
+        return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
     if near:
         shown = [] if _is_node_filter_reason(first) and near[0].kind is kind else [first]
     elif resource is not None and (nodes is None or nodes.largest_allocatable(resource)):
@@ -117,17 +124,33 @@ def _explain_by_filters(
     ):
         # What its other nodes lack.
         shown[1:1] = [each for each in others if lacking_resource_of(shape, each)][:1]
-    reasons = dict.fromkeys(
+    sentences = dict.fromkeys(
         _describe_reason(state, shape, nodes, reason, is_after_own) for reason in shown[:_MAX_REASONS]
     )
     found = WhyNoneFits(
         kind,
-        tuple(reasons),
+        tuple(sentences),
         tuple(describe_nearly_suitable(near)),
         resource,
         near_node_and_pod_subjects(near),
     )
     return _with_nomination_reason(found, nodes.blocking_nominated_pods() if nodes else ())
+
+
+def _is_rule_about_other_pods(reason: NodeReason) -> bool:
+    """Return True for affinity between Pods, a spread constraint, or a host port."""
+    kinds = (CauseKind.AFFINITY, CauseKind.TOPOLOGY, CauseKind.PORTS)
+    return _cause_kind(reason) in kinds and not _is_node_filter_reason(reason)
+
+
+def _describe_full_nodes(shape: ShapeFinding, reasons: Sequence[NodeReason]) -> list[str]:
+    """Name the resource that most nodes lack. The attempt's figures include nodes that a rule excludes."""
+    counts = {resource: each.count for each in reasons if (resource := lacking_resource_of(shape, each))}
+    if not counts:
+        return []
+    resource = min(counts, key=lambda name: (-counts[name], gpus_first_key(name)))
+    nodes = by_count(counts[resource], "another node has", "other nodes have")
+    return [f"{nodes} too little {resource} left for it"]
 
 
 def _reasons_ignoring_avoided_nodes(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:

@@ -5,7 +5,7 @@ not.
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 
@@ -140,7 +140,7 @@ def _too_few_pods_fit_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) 
             return "it does not fit on the only node"
         return f"it does not fit on any of the {len(usage)} nodes"
     alone = "" if len(need.shape_counts) == 1 else ", even if each kind of Pod is counted alone"
-    return f"{_describe_max_fit(most, need, 'member')}{_anti_affinity_clause(usage, need, bound)}{alone}"
+    return _describe_max_fit(most, need, "member") + (_anti_affinity_clause(usage, need, bound) or alone)
 
 
 def _too_few_groups_fit_reason(usage: NodeUsage, need: PlacementNeed, places: list[Rows]) -> str | None:
@@ -164,10 +164,33 @@ def _describe_max_fit(most: int, need: PlacementNeed, what: str) -> str:
 
 def _max_members_fitting(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> int:
     """Return an upper bound on how many of the group's Pods fit on the given nodes."""
-    return sum(
-        min(count, *_fit_upper_bounds(usage, shape, rows, count))
-        for shape, count in need.shape_counts.items()
+    counts = need.shape_counts
+    by_shape = sum(
+        min(count, *_fit_upper_bounds(usage, shape, rows, count)) for shape, count in counts.items()
     )
+    return min([by_shape, *_mutual_exclusion_bounds(usage, list(counts), rows)])
+
+
+def _mutual_exclusion_bounds(usage: NodeUsage, shapes: Sequence[PodShape], rows: Rows) -> Iterator[int]:
+    """Yield the number of usable domains for each anti-affinity term by which all members exclude each other.
+
+    The Pods of an Indexed Job differ in a label, so each has a shape of its own.
+    """
+    peers = [shape.peer for shape in shapes if shape.peer is not None]
+    if not (1 < len(peers) == len(shapes) and usage.profile.checks_pod_affinity):
+        return
+    terms = peers[0].terms
+    if terms is None or any(peer.terms != terms for peer in peers):
+        return
+    has_room = np.zeros(len(rows), dtype=np.bool_)
+    for shape in shapes:
+        is_allowed = node_eligibility(usage, shape).allowed & _anti_affinity_mask(usage, shape)
+        has_room |= is_allowed[rows] & (usage.count_fitting_pods(shape, rows, 1) > 0)
+    for term in terms.anti_affinity:
+        codes = usage.columns.labels(term.topology_key).codes[rows[has_room]]
+        selects_all = all(term_selects_peer(term, peer, usage.pods_on_nodes.namespaces) for peer in peers)
+        if selects_all and (codes >= 0).all():
+            yield len(set(codes.tolist()))
 
 
 def _anti_affinity_clause(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str:
