@@ -166,6 +166,8 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     nominated: tuple[Ref, ...] = ()
     enclosing_group: Ref | None = None
     """The group that has the need, if only one of its Pods or groups was asked about."""
+    hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()
+    """Other groups that could start by themselves but never have room, each with its own shortage."""
 
     @property
     def never(self) -> bool:

@@ -47,6 +47,8 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
     """Yield the facts behind `describe_shortage`: the groups, their nodes, and the jobs that use these."""
     if shortage.choice is not None:
         yield (_describe_choice(shortage.choice),)
+        if shortage.choice.needed == 1:
+            yield ("the figures and remedies are for starting one of them, not all",)
     for topology in shortage.topology:
         yield from _topology_details(shortage, topology)
     for row in shortage.rows:
@@ -61,6 +63,8 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
             yield from _holder_details(row.holders)
     if shortage.nominated:
         yield ("that capacity is reserved for ", RefList(shortage.nominated), ", by nomination")
+    for group, own in shortage.hopeless:
+        yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
 
 
 def describe_nodes(nodes: NodesWithTrait) -> str:
@@ -163,7 +167,9 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
         return f"{room or 'none'} {by_count(room or 1, 'has', 'have')} that"
     if row.unit is Unit.PODS and not room:
         return f"and none fits{_conditions_text(row, horizon)}"
-    return f"and its nodes have {_domain_room_text(row, horizon)}"
+    is_about_some_groups = sum(part.group is not None for part in row.parts) > 1 and not row.is_whole_job
+    nodes = "the usable nodes" if is_about_some_groups else "its nodes"
+    return f"and {nodes} have {_domain_room_text(row, horizon)}"
 
 
 def _none_usable_text(row: ShortageRow) -> str:
@@ -300,7 +306,8 @@ def _domain_text(shortage: NodeShortage) -> str:
 def _pod_details(row: ShortageRow, horizon: Horizon) -> Iterator[Phrase]:
     if len(row.parts) > 1:
         counts = (f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in row.parts.items())
-        yield (f"{_join_names(list(counts))} must start together",)
+        others = " with the other Pods of the gang" if row.has_other_shapes else ""
+        yield (f"{_join_names(list(counts))} must start together{others}",)
     if horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
         pods = f"each of {_pods_text(row)}"
         yield (f"{pods} requests {_requests_text(row)}, and needs a node of its own",)

@@ -6,6 +6,7 @@ from itertools import combinations
 import pytest
 
 from ganger.cli.text.why import render_why
+from ganger.domain.findings.finding import Fix
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shortage import Horizon, Unit
 from ganger.why.answer.concluding import conclusions_of
@@ -70,7 +71,22 @@ def test_why_answers_for_every_object(seed):
                 assert ref.name in str(render_why(answer))
 
 
+@pytest.mark.parametrize("seed", range(rounds(4, ci=12, full=300)))
+def test_no_room_from_other_jobs_helps_a_job_that_exceeds_empty_nodes(seed):
+    sums = RoomSums(CrowdedPools(seed).objects)
+    jobs = {group_of(pod): owner_of(pod)["name"] for pod in sums.waiting(ROOT)}
+    for group, job in jobs.items():
+        if sums.at(Horizon.IF_EMPTY).can_start(ROOT, group):
+            continue
+        with case_of(sums.objects, f"Job/{TEAM}/{job}") as case:
+            found = findings_with_remedies(case.with_foreign_pods_queued(), SearchBudget(60))
+        tested = {each.kind for each in found.remedies if each.proved}
+        assert tested.isdisjoint((Fix.WAIT_FOR_JOBS, Fix.DELETE, Fix.RAISE_PRIORITY))
+
+
 def check_shortage(sums, shortage, asked):
+    for group, _ in shortage.hopeless:
+        assert not sums.at(Horizon.IF_EMPTY).can_start(ROOT, group.name)
     if any(topology.is_pinned for topology in shortage.topology):
         assert not shortage.never  # so the figures hold only while the members run
         sums = RoomSums(sums.objects, pinning=tuple(sums.bound))

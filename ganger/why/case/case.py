@@ -16,7 +16,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import events_of_job
-from ganger.domain.workloads.jobs.job_view import JobView, view_of
+from ganger.domain.workloads.jobs.job_view import JobView, root_group_of, view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.domain.workloads.trimming.declaration import ReadKind
@@ -92,7 +92,18 @@ class Case:
 
             trial = assume_basic_policy(trial.fork(), record)  # it is a Workload of Kueue
             record = trial.state.groups[record.key]
-        return SchedulingUnit(trial, record, self.now, self.forked_at is not None, self.level, self.shared)
+        return SchedulingUnit(
+            trial, record, self.now, self.forked_at is not None, self.level, self.shared, self.sibling_groups
+        )
+
+    @cached_property
+    def sibling_groups(self) -> frozenset[str]:
+        """The keys of the PodGroups in the job's tree that have none of the Pods asked about."""
+        root = None if self.record is None else root_group_of(self.state, self.record)
+        if root is None or root.foreign or root.kind == POD_GROUP.name or not self.job.pending:
+            return frozenset()
+        own = {pod.group for pod in self.job.pods}
+        return frozenset(key for key in self.state.leaf_group_keys(root.kind, root.key) if key not in own)
 
     @property
     def needs_one_pod(self) -> bool:

@@ -47,10 +47,12 @@ class DryRunCycle:
         level: int,
         shared: SharedStateCopy | None,
         admit: Admission | None = None,
+        siblings: frozenset[str] = frozenset(),
     ) -> None:
         self.unit, self.reported, self._level, self._shared = unit, reported, level, shared
         self.cluster, self.state, self.group = unit.cluster, unit.state, unit.group
         self._admit = admit
+        self._siblings = siblings
 
     @cached_property
     def _scheduler(self) -> DryRunScheduler:
@@ -69,6 +71,7 @@ class DryRunCycle:
             self.unit.record.subject,
             self.unit.now,
             single=single,
+            siblings=self._siblings,
             shared=self._shared,
             made=self.unit.trial.made,
         )

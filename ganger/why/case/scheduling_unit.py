@@ -53,6 +53,8 @@ class SchedulingUnit(PendingPods):
 
     level: int = 1
     shared: SharedStateCopy | None = None
+    siblings: frozenset[str] = frozenset()
+    """The keys of the PodGroups in its tree that were not asked about."""
 
     @cached_property
     def reported(self) -> SchedulerReports:
@@ -60,7 +62,7 @@ class SchedulingUnit(PendingPods):
 
     @cached_property
     def dry_run(self) -> DryRunCycle:
-        return DryRunCycle(self, self.reported, self.level, self.shared)
+        return DryRunCycle(self, self.reported, self.level, self.shared, siblings=self.siblings)
 
     @property
     def is_scheduled_by_ganger(self) -> bool:

@@ -1,5 +1,6 @@
 """The goal of a change: when it counts as helpful."""
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from ganger.domain.state.state import State
@@ -10,13 +11,15 @@ class StartGoal(NamedTuple):
     """The success criterion of a trial: the waiting Pod or group starts.
 
     `bound` counts its Pods that were on nodes before. `devices_were_read` is True in an observed cluster if
-    ganger has read all the DRA objects that these Pods need.
+    ganger has read all the DRA objects that these Pods need. `siblings` are the keys of the PodGroups in its
+    tree that were not asked about: their Pods do not count as a start.
     """
 
     kind: str
     key: str
     bound: int
     devices_were_read: bool
+    siblings: Collection[str] = ()
 
     def is_reached(self, state: State) -> bool:
         """Whether the Pod is bound, or the group has its minimum and more bound Pods than before.
@@ -34,17 +37,20 @@ class StartGoal(NamedTuple):
             return pod is not None and pod.bound_to is not None and not pod.terminal
         group = state.groups_of_kind(self.kind).get(self.key)
         counts, leaves = state.member_counts(), state.leaf_group_keys(self.kind, self.key) if group else ()
-        if group is None or sum(map(counts.bound, leaves)) <= self.bound:
+        bound = sum(counts.bound(leaf) for leaf in leaves if leaf not in self.siblings)
+        if group is None or bound <= self.bound:
             return False
         return state.forest.tree(group).has_minimum(
             lambda leaf: counts.bound(leaf) + counts.placed_with_followers(leaf) - counts.placed(leaf)
         )
 
 
-def start_goal_for(state: State, kind: str, key: str) -> StartGoal:
-    bound = 0 if kind == "Pod" else len(state.bound_pods_below(kind, key))
+def start_goal_for(state: State, kind: str, key: str, siblings: Collection[str] = ()) -> StartGoal:
+    bound = (
+        0 if kind == "Pod" else sum(pod.group not in siblings for pod in state.bound_pods_below(kind, key))
+    )
     return StartGoal(
-        kind, key, bound, state.observed is not None and _are_device_objects_read(state, kind, key)
+        kind, key, bound, state.observed is not None and _are_device_objects_read(state, kind, key), siblings
     )
 
 

@@ -14,6 +14,7 @@ from ganger.domain.kube.node_selectors import Requirement, equals_requirement, p
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
+from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 
@@ -33,7 +34,7 @@ def search_constraint_to_drop(context: SearchContext, prover: Prover) -> Iterato
     for candidate, as_it_was in (*_drop_topology_remedies(context), *_drop_pod_rule_remedies(context)):
         proved = prover.prove(candidate)
         if proved is not None and not prover.job_starts_after(as_it_was):
-            yield _with_absent_labels_noted(context, proved)
+            yield _with_absent_labels_noted(context, for_fewest_groups(context, prover, proved))
             return
 
 

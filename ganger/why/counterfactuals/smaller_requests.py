@@ -22,6 +22,7 @@ from ganger.domain.kube.resources import (
     to_quantity,
 )
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 
@@ -48,7 +49,7 @@ def search_lower_requests(context: SearchContext, prover: Prover) -> Iterator[Re
             found = prover.find_smallest_number(len(ceilings), partial(lower, ceilings))
             if found is not None:
                 if not prover.job_starts_after((context.recreate_pods_edit(pods, leave_unchanged),)):
-                    yield found[1]
+                    yield for_fewest_groups(context, prover, found[1])
                 return
 
 

@@ -17,11 +17,12 @@ from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
-from ganger.domain.workloads.jobs.job_view import view_of
+from ganger.domain.workloads.jobs.job_view import unshared_root_groups, view_of
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -38,7 +39,7 @@ from ganger.why.case.job_edits import (
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.counterfactuals.search_context import combine_remedies
+from ganger.why.counterfactuals.search_context import combine_remedies, manifest_subject
 
 _JOB = BatchJobReader.declared
 
@@ -97,9 +98,13 @@ class _RemedyTranslator:
         self._roles = () if facts is None else facts.roles
 
     def translate(self, change: Remedy) -> Remedy | None:
+        if change.pods and self._is_gang_of_several_jobs() and not self._edits_uncreated_object(change):
+            return self._owners_templates_remedy(change)
         if change.pods and (self._top is not None or self._edits_uncreated_object(change)):
             return self._template_remedy(change)
         if (of_job := _retarget_to_job_or_workload(self._case, change)) is not None:
+            if change.kind is Fix.LOWER_MINIMUM and self._is_child_of_shared_tree(change.subjects[0]):
+                return self._with_smaller_job(of_job, change.subjects[0])
             return of_job
         if (
             change.kind in FEWER_MEMBERS_KINDS
@@ -120,11 +125,20 @@ class _RemedyTranslator:
         if change.kind is Fix.CREATE and change.after and job.wanted and job.parts and not job.missing:
             words = (*change.phrase, ", if another job belongs to the gang")
             return replace(change, kind=Fix.CREATE_BESIDE_JOB, phrase=words)
-        return self._with_smaller_job(change) if change.kind is Fix.LOWER_MINIMUM else change
+        return (
+            self._with_smaller_job(change, change.subjects[0]) if change.kind is Fix.LOWER_MINIMUM else change
+        )
 
-    def _with_smaller_job(self, change: Remedy) -> Remedy | None:
+    def _with_smaller_job(self, change: Remedy, gang: str) -> Remedy | None:
         """Shrink a job of ranks with its gang, or its Pods would wait for the ranks without a node."""
         job, size = self._case.job, int(change.after or 0)
+        is_child = self._is_child_of_shared_tree(gang)
+        if is_child:
+            members = self._case.for_other_job(Ref.parse(gang)).job.pods
+            owners = _distinct_owning_jobs(self._case, members)
+            if len(owners) != 1:
+                return change
+            job = self._case.for_other_job(owners[0]).job
         top = job.parts[0] if job.parts else None
         if top is None or top.facts is None or str(job.wanted) != change.before:
             return change
@@ -134,8 +148,9 @@ class _RemedyTranslator:
         if fewer is None:
             return None
         both = combine_remedies(fewer, change)
+        edits = change.edits if is_child else both.edits  # a copy cannot make the Pods of a tree anew
         return replace(
-            change, phrase=(*change.phrase, ", ", *fewer.phrase), edits=both.edits, commands=both.commands
+            change, phrase=(*change.phrase, ", ", *fewer.phrase), edits=edits, commands=both.commands
         )
 
     def _edits_uncreated_object(self, change: Remedy) -> bool:
@@ -175,6 +190,62 @@ class _RemedyTranslator:
         if remedy.commands or not is_bare:
             return remedy
         return replace(remedy, commands=kubectl_commands_for(self._case, change.edits))
+
+    # The jobs that share a gang
+
+    def _is_gang_of_several_jobs(self) -> bool:
+        """Return True for a gang or tree of Kubernetes that is more than the object asked about."""
+        case, entity = self._case, self._plan.entity
+        root = None if entity is None or entity.is_pod else case.state.group_of(entity.name)
+        if root is None or root.foreign:
+            return False
+        if self._top is None:
+            return root.kind != POD_GROUP
+        return root not in unshared_root_groups(case.state, case.job)
+
+    def _is_child_of_shared_tree(self, subject: str) -> bool:
+        group = self._case.state.group_of(subject)
+        return group is not None and group.parent is not None and self._is_gang_of_several_jobs()
+
+    def _owners_templates_remedy(self, change: Remedy) -> Remedy:
+        """Name the templates of the jobs that own the changed Pods. The test still recreates the Pods."""
+        case = self._case
+        pods = [case.state.pods[key] for key in change.pods]
+        jobs = [job for job in _distinct_owning_jobs(case, pods) if job.kind not in SCHEDULED_KINDS]
+        if not jobs:
+            return replace(change, commands=kubectl_commands_for(case, change.edits))
+        templates = by_count(len(jobs), " the template of ", " the templates of ")
+        where: Phrase = (templates, *join_first_few((job,) for job in jobs))
+        groups = (each for edit in change.edits if isinstance(edit, RecreateObjects) for each in edit.others)
+        others: list[Phrase] = [*self._groups_of_user(groups)]
+        if bare := [pod for pod in pods if case.job_of(pod) not in jobs]:
+            others.append((format_pod_names(bare),))
+        if others:
+            where = (" ", *join_first_few(others), ", and", *where, ", and create them all again")
+        elif len(jobs) > 1:
+            where = (*where, ", and submit them again")
+        else:
+            where = (*where, *follow_up_step_clause(case.for_other_job(jobs[0]), is_template=True))
+        return replace(
+            change,
+            phrase=(change.phrase[0], *where),
+            edits=tuple(map(self._with_owners_kept, change.edits)),
+            subjects=tuple(job.subject for job in jobs),
+        )
+
+    def _with_owners_kept(self, edit: Edit) -> Edit:
+        """Return `edit` so that the Pods which it recreates still belong to their jobs."""
+        if not isinstance(edit, RecreateObjects):
+            return edit
+        stored = self._case.manifests_at([self._case.state.pods[key].manifest for key in edit.pods])
+        owners = {manifest_subject(pod): pod["metadata"].get("ownerReferences") for pod in stored.values()}
+
+        def rewrite(manifest: Manifest) -> None:
+            edit.rewrite(manifest)
+            if references := owners.get(manifest_subject(manifest)):
+                manifest["metadata"]["ownerReferences"] = references
+
+        return RecreateObjects(edit.pods, edit.others, rewrite)
 
     # The job itself
 

@@ -62,7 +62,10 @@ class JobSearch:
             return
         self._trial = trial = _fork_with_published_policy(plan.trial, plan.entity)
         if case.state.observed is not None and plan.entity.gate is None:
-            self._outcome = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt.outcome
+            decision = trial.decide(trial.state.queue.entities[plan.entity.name])
+            started = {trial.state.pods[each.pod].group for each in decision.bindings}
+            starts_only_siblings = bool(started) and started <= case.sibling_groups
+            self._outcome = "unschedulable" if starts_only_siblings else decision.attempt.outcome
 
     @property
     def lacks_nodes(self) -> bool:
@@ -73,7 +76,9 @@ class JobSearch:
         """Return the remedy `--preempt-others` if the job starts only with it. Raises `BudgetExhausted`."""
         if not (self._case.state.schedules and self._outcome == "unschedulable"):
             return None
-        return try_preempt_others(self._trial, self._goal.kind, self._goal.key, self._budget)
+        return try_preempt_others(
+            self._trial, self._goal.kind, self._goal.key, self._budget, self._case.sibling_groups
+        )
 
     def find_changes(self, *only: Finder) -> HelpfulChanges:
         """Return the changes that would start the job now. `only` limits which searches run."""
@@ -90,6 +95,7 @@ class JobSearch:
             self._goal.key,
             self._budget,
             job=self.own,
+            siblings=self._case.sibling_groups,
             imposed=kueue_node_selector(self._case),
             job_of=partial(other_job_of, self._asked),
             only=only,
@@ -127,6 +133,7 @@ def search_changes_on(
     budget: SearchBudget,
     *,
     job: Collection[str] = (),
+    siblings: Collection[str] = (),
     imposed: Collection[tuple[str, str]] = (),
     job_of: Callable[[Pod], OtherJob],
     only: Sequence[Finder] = (),
@@ -137,7 +144,7 @@ def search_changes_on(
 
     For a question about a whole job, `job` has the keys of its Pods: no change removes these, and they are
     recreated without delay. `imposed` has the nodeSelector entries that the job's queue adds. `only` limits
-    which searches run.
+    which searches run. A start of the PodGroups `siblings` is not enough.
     """
     state = trial.state
 
@@ -156,7 +163,7 @@ def search_changes_on(
 
     if (entity := waiting_entity(state, kind, key)) is None:
         return HelpfulChanges()
-    goal, pods = start_goal_for(state, kind, key), state.pending_pods_of(entity)
+    goal, pods = start_goal_for(state, kind, key, siblings), state.pending_pods_of(entity)
     largest = max(pods, key=lambda pod: count_gpu_devices(pod.spec.shape.requests), default=None)
     suitability = suitability_for_pod(state, largest, trial.now)
 
@@ -185,7 +192,9 @@ def search_changes_on(
         )
 
 
-def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
+def try_preempt_others(
+    trial: Trial, kind: str, key: str, budget: SearchBudget, siblings: Collection[str] = ()
+) -> Remedy | None:
     """Return the remedy `--preempt-others` if the object starts only with it. Raises `BudgetExhausted`."""
     state = trial.state
     if state.observed is None or all(map(state.may_evict, state.pods.values())):
@@ -196,7 +205,8 @@ def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) 
     allowed = trial.fork().apply_events(
         state.observed.scheduler_change_events(state.schedules, evicts_others=True)
     )
-    if (evicted := allowed.run(goal := start_goal_for(allowed.state, kind, key), budget)) is None:
+    goal = start_goal_for(allowed.state, kind, key, siblings)
+    if (evicted := allowed.run(goal, budget)) is None:
         return None
     if all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
         return None

@@ -23,6 +23,7 @@ from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.trial.editing import group_deleted_event, pod_deleted_event
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of
@@ -102,7 +103,8 @@ class DryRunScheduler:
 
     `admit` lets it pass its queue before each decision. `single=True` drops the gang requirement. `made`
     has the manifests that exist only on a State copy. Pass `shared` when checking many jobs: a refusal then
-    needs neither a new copy nor a past State.
+    needs neither a new copy nor a past State. `siblings` are the PodGroups of its tree that were not asked
+    about.
     """
 
     def __init__(
@@ -115,6 +117,7 @@ class DryRunScheduler:
         single: bool = False,
         made: Mapping[int, Mapping[str, Any]] | None = None,
         shared: SharedStateCopy | None = None,
+        siblings: frozenset[str] = frozenset(),
     ) -> None:
         self.cluster = cluster
         self.subject = subject
@@ -123,6 +126,7 @@ class DryRunScheduler:
         self.single = single
         self.made = made
         self.shared = shared
+        self.siblings = siblings
         self._opinion: tuple[State, DryRunDecision | None] | None = None
 
     def decision_on(self, state: State) -> DryRunDecision | None:
@@ -152,7 +156,8 @@ class DryRunScheduler:
         if entity is None or entity.gate is not None:
             return None
         if group is None or not group.foreign:
-            return self._try_entity(state, entity)
+            opinion = self._try_entity(state, entity)
+            return self._refusal_without_siblings(opinion) or opinion
         from ganger.why.trial.volcano_kai_rules import apply_system_topology, apply_task_and_gpu_share_rules
 
         trial, group = trial.fork(), self._group_in(state) or group
@@ -168,6 +173,28 @@ class DryRunScheduler:
             if narrowed.refuses and self._entity_in(trial.state) is not None:
                 return narrowed._replace(judged=judged, rule=rule)
         return opinion
+
+    def _refusal_without_siblings(self, opinion: DryRunDecision) -> DryRunDecision | None:
+        """Return the refusal that a start of only sibling groups hides; None if there is none.
+
+        Such groups are left out like other waiting jobs, because the room that they take comes free again.
+        """
+        while self.siblings and not opinion.refuses:
+            state = opinion.before
+            started = {state.pods[each.pod].group for each in opinion.decision.bindings}
+            if not (started and started <= self.siblings):
+                return None
+            trial = Trial(self.cluster, state, 0, self.made)
+            for key in sorted(self.siblings & started):
+                members = state.members_of(key)
+                trial.apply_events([pod_deleted_event(state.pods[pod]) for pod in members.pending])
+                if not members.bound:
+                    trial.apply_events([group_deleted_event(state.groups[key])])
+            entity = self._entity_in(trial.state)
+            if entity is None or entity.gate is not None:
+                return None
+            opinion = self._try_entity(trial.state, entity)
+        return opinion if opinion.refuses else None
 
     def _try_entity(self, state: State, entity: Entity) -> DryRunDecision:
         now = max(self.now, state.at)

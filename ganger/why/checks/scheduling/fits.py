@@ -13,7 +13,8 @@ from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
-from ganger.domain.kube.wording import first_few
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import parse_bind_failure
@@ -116,8 +117,25 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
         )
     elif unit.dry_run.refuses_at_refusal_time:
         code = "scheduling.fitsNow"
-        summary = pods_summary_phrase(case, number, "was refused, but fits now", "were refused, but fit now")
-        clauses = [f"{FITS_NOW}: {room}", f"{unit.scheduler} has not tried it since"]
+        left_out = {pod.key for pod in unit.pods} - {
+            each.pod for each in unit.dry_run.opinion.decision.bindings
+        }
+        is_tree = unit.entity is not None and unit.entity.kind == COMPOSITE_POD_GROUP.name
+        fitting = sum(pod.key not in left_out for pod in case.job.pending) if is_tree else number
+        if fitting == number:
+            summary = pods_summary_phrase(
+                case, number, "was refused, but fits now", "were refused, but fit now"
+            )
+            clauses = [f"{FITS_NOW}: {room}"]
+        else:
+            refused = pods_summary_phrase(case, number, "was refused", "were refused")
+            who = (
+                f"{fitting} of these {by_count(fitting, 'fits', 'fit')}"
+                if fitting
+                else "other Pods of its tree fit"
+            )
+            summary = (*refused, f", and only {who} now")
+        clauses.append(f"{unit.scheduler} has not tried it since")
     return Finding(
         code=code,
         status=Effect.WAITS,

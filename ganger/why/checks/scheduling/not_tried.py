@@ -9,12 +9,13 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall, describe_next_attempt
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest, RecreateObjects
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import describe_minimum_source, lower_minimum_at_source_remedy
 from ganger.why.case.kueue.stored import is_finished_or_remote, is_workload_admitted
@@ -171,7 +172,39 @@ def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group,
     finding = _not_tried_finding(
         unit, Code.SCHEDULING_MINIMUM, summary, describe(group), *cause.clauses[1:], *above
     )
-    return finding if group.kind == POD_GROUP else _with_missing_children(case, group, finding)
+    if group.kind == POD_GROUP:
+        return _with_cause_of_missing_members(case, group, finding)
+    return _with_missing_children(case, group, finding)
+
+
+def _with_cause_of_missing_members(case: Case, group: Group, finding: Finding) -> Finding:
+    """Add why another Job has not created its Pods of `group`, and the remedies for that.
+
+    These are not tested: a copy of the cluster creates no Pods for another job.
+    """
+    if not case.level or case.shared is not None:
+        return finding
+    from ganger.why.checks.runner import findings_of
+
+    own = {part.ref for part in case.job.parts}
+    for job in _jobs_naming_group(case, group):
+        findings = () if job in own else findings_of(case.for_other_job(job))
+        for cause in findings:
+            if cause.is_blocking and cause.stage in (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION):
+                clause = (job, " has not created the missing Pods: ", *cause.summary)
+                remedies = tuple(replace(each, edits=()) for each in cause.remedies)
+                return replace(finding.with_clauses_after_first([clause]), remedies=remedies)
+    return finding
+
+
+def _jobs_naming_group(case: Case, group: Group) -> Iterator[Ref]:
+    """Yield the Jobs that lack Pods, and whose template puts them into `group`."""
+    for manifest in case.objects(BatchJobReader.declared):
+        template = (manifest.get("spec") or {}).get("template") or {}
+        named = (template.get("spec") or {}).get("schedulingGroup") or {}
+        job = Ref(BatchJobReader.declared.kind.name, group.namespace, manifest["metadata"]["name"])
+        if named.get("podGroupName") == group.name and case.for_other_job(job).job.missing:
+            yield job
 
 
 def _with_missing_children(case: Case, parent: Group, finding: Finding) -> Finding:

@@ -1,7 +1,8 @@
 """Computes the shortage of a refused job: one value, from which all views word the cause and the holders."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -10,7 +11,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.shortage import Horizon, NodeShortage, ShortageRow
+from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, ShortageRow
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
@@ -122,6 +123,7 @@ def shortage_of_demands(
         if demands and len(gaps) == len(demands):
             _, gap, demand, capacity = min(gaps, key=lambda each: each[0])
             rows = tuple(_make_rows(gap, demand, capacity, horizon, occupants))
+            others = (each for each in zip(demands, capacities, strict=True) if each[0] is not demand)
             return NodeShortage(
                 horizon=horizon,
                 rows=rows,
@@ -130,8 +132,27 @@ def shortage_of_demands(
                 runs_in_turn=rows[0].placed > 0 and _runs_with_minimum(waiting),
                 nominated=_nominated_pods(waiting, rows),
                 enclosing_group=_enclosing_group(case, waiting.entity, demand),
+                hopeless=tuple(islice(_hopeless_groups(others), _MAX_ROWS)),
             )
     return None
+
+
+def _hopeless_groups(
+    alternatives: Iterable[tuple[Demand, NodeCapacity]],
+) -> Iterator[tuple[GangPart, NodeShortage]]:
+    """Yield the groups that start by themselves, but lack room even on empty nodes, with that shortage."""
+    for demand, capacity in alternatives:
+        group = demand
+        while len(group.children) == 1:
+            (group,) = group.children
+        if any(each.choice for each in group.walk()):
+            continue  # it has other ways to start
+        if (gap := GapFinder(capacity).find_gap(demand, Horizon.IF_EMPTY)) is None:
+            continue
+        rows = tuple(_make_rows(gap, demand, capacity, Horizon.IF_EMPTY, None))
+        shortage = NodeShortage(horizon=Horizon.IF_EMPTY, rows=rows, topology=gap.topology)
+        if shortage.never:
+            yield group.part, shortage
 
 
 def _runs_with_minimum(waiting: WaitingPods) -> bool:
