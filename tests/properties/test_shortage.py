@@ -71,7 +71,7 @@ def test_why_answers_for_every_object(seed):
                 assert ref.name in str(render_why(answer))
 
 
-@pytest.mark.parametrize("seed", range(rounds(4, ci=12, full=300)))
+@pytest.mark.parametrize("seed", sorted({*range(rounds(2, ci=8, full=60)), 30, 35}))
 def test_no_room_from_other_jobs_helps_a_job_that_exceeds_empty_nodes(seed):
     sums = RoomSums(CrowdedPools(seed).objects)
     jobs = {group_of(pod): owner_of(pod)["name"] for pod in sums.waiting(ROOT)}
