@@ -145,12 +145,12 @@ def _is_rule_about_other_pods(reason: NodeReason) -> bool:
 
 def _describe_full_nodes(shape: ShapeFinding, reasons: Sequence[NodeReason]) -> list[str]:
     """Name the resource that most nodes lack. The attempt's figures include nodes that a rule excludes."""
-    counts = {resource: each.count for each in reasons if (resource := lacking_resource_of(shape, each))}
-    if not counts:
+    shortages = [each for each in reasons if lacking_resource_of(shape, each)]
+    if not shortages:
         return []
-    resource = min(counts, key=lambda name: (-counts[name], gpus_first_key(name)))
-    nodes = by_count(counts[resource], "another node has", "other nodes have")
-    return [f"{nodes} too little {resource} left for it"]
+    most = min(shortages, key=lambda reason: _reason_sort_key(shape, reason))
+    nodes = by_count(most.count, f"{most.examples[0]} has", "other nodes have")
+    return [f"{nodes} too little {lacking_resource_of(shape, most)} left for it"]
 
 
 def _reasons_ignoring_avoided_nodes(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:
