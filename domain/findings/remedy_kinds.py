@@ -25,6 +25,8 @@ class Harm(enum.IntEnum):
     OTHER_REQUESTS = enum.auto()
     FEWER_GROUPS = enum.auto()
     """A tree does without a whole group, so every cure of that group comes first."""
+    FEWER_ROLES = enum.auto()
+    """Likewise, but the groups are no replicas, so the others may be of no use without that group."""
     WRONG_HARDWARE = enum.auto()
     """A job without GPUs gets GPU nodes, or a node gets a label that misdescribes it."""
     LIFTS_POLICY = enum.auto()
@@ -92,6 +94,7 @@ class Fix:
     DELETE_POLICY: Final = RemedyKind("deletePolicy", Harm.LIFTS_POLICY)
     DROP_CONSTRAINT: Final = RemedyKind("dropConstraint", Harm.RECREATES)
     DROP_GROUPS: Final = RemedyKind("lowerMinimum", Harm.FEWER_GROUPS)
+    DROP_ROLES: Final = RemedyKind("lowerMinimum", Harm.FEWER_ROLES)
     DROP_PLACEMENT: Final = RemedyKind("dropConstraint", Harm.GIVES_UP)
     DROP_REQUEST: Final = RemedyKind("dropRequest", Harm.OTHER_REQUESTS)
     FIX_BINDING: Final = RemedyKind("fixBinding", Harm.NOTHING)
@@ -153,7 +156,7 @@ class Fix:
     WATCH_NAMESPACE: Final = RemedyKind("watchNamespace", Harm.NOTHING)
 
 
-FEWER_MEMBERS_KINDS: Final = (Fix.LOWER_MINIMUM, Fix.DROP_GROUPS)
+FEWER_MEMBERS_KINDS: Final = (Fix.LOWER_MINIMUM, Fix.DROP_GROUPS, Fix.DROP_ROLES)
 """The kinds that lower the minimum of a group: its Pods, or its groups."""
 FEWER_RULES_KINDS: Final = (Fix.DROP_CONSTRAINT, Fix.DROP_PLACEMENT)
 """The kinds that remove a scheduling rule from a job."""

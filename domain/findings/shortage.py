@@ -166,6 +166,10 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     nominated: tuple[Ref, ...] = ()
     enclosing_group: Ref | None = None
     """The group that has the need, if only one of its Pods or groups was asked about."""
+    groups: dict[GangPart, int] = {}
+    """The groups of a tree that must start together, with the Pods that each needs; empty with a `choice`."""
+    unusable_elsewhere: tuple[NodesWithTrait, ...] = ()
+    """For a lasting shortage, the unusable nodes with which another topology domain might be enough."""
     hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()
     """Other groups that could start by themselves but never have room, each with its own shortage."""
 

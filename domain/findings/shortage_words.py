@@ -1,6 +1,6 @@
 """Puts a shortage into words. The terminal, the page, stories and `whatif` all show these sentences."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, RefList, join_first_few
@@ -49,6 +49,8 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
         yield (_describe_choice(shortage.choice),)
         if shortage.choice.needed == 1:
             yield ("the figures and remedies are for starting one of them, not all",)
+    if shortage.groups:
+        yield (f"{_pod_counts_text(shortage.groups)} must start together",)
     for topology in shortage.topology:
         yield from _topology_details(shortage, topology)
     for row in shortage.rows:
@@ -57,10 +59,12 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
             continue
         if row is not shortage.rows[0]:
             yield _describe_row(shortage, row)
-        yield from _pod_details(row, shortage.horizon)
+        yield from _pod_details(shortage, row)
         if row is shortage.rows[0] or row.usable != shortage.rows[0].usable:
             yield from _node_details(shortage, row)
             yield from _holder_details(row.holders)
+    for nodes in shortage.unusable_elsewhere[:_MAX_TRAITS]:
+        yield (f"in another {shortage.topology[-1].noun}, {describe_nodes(nodes)}",)
     if shortage.nominated:
         yield ("that capacity is reserved for ", RefList(shortage.nominated), ", by nomination")
     for group, own in shortage.hopeless:
@@ -162,14 +166,20 @@ def _room_text(row: ShortageRow, horizon: Horizon) -> str:
                 return f"and can use only {room} of the {total}"
             return f"and there {by_count(room, 'is', 'are')} only {room}"
     elif counts_nodes and not row.beside:
+        nodes = f"{room or 'none'}{_usable_text(row)}"
         if horizon is Horizon.AT_BEST:
-            return f"and {f'only {room}' if room else 'none'} will have that{_AT_BEST}"
-        return f"{room or 'none'} {by_count(room or 1, 'has', 'have')} that"
+            return f"and {'only ' if room else ''}{nodes} will have that{_AT_BEST}"
+        return f"{nodes} {by_count(room or 1, 'has', 'have')} that"
     if row.unit is Unit.PODS and not room:
         return f"and none fits{_conditions_text(row, horizon)}"
     is_about_some_groups = sum(part.group is not None for part in row.parts) > 1 and not row.is_whole_job
-    nodes = "the usable nodes" if is_about_some_groups else "its nodes"
+    nodes = "the usable nodes" if is_about_some_groups or _usable_text(row) else "its nodes"
     return f"and {nodes} have {_domain_room_text(row, horizon)}"
+
+
+def _usable_text(row: ShortageRow) -> str:
+    """Limit a count of nodes to the usable nodes, if other nodes may have as much free."""
+    return " that it can use" if row.unusable_count or row.reserved else ""
 
 
 def _none_usable_text(row: ShortageRow) -> str:
@@ -198,10 +208,8 @@ def _domain_room_text(row: ShortageRow, horizon: Horizon) -> str:
         text = f"only {amount}" if horizon is Horizon.IF_EMPTY else f"{amount} free"
     elif row.unit is Unit.PODS or row.beside:
         text = f"room for {room}" if room else "no room left"
-    elif horizon is Horizon.IF_EMPTY and row.unusable_count:
-        text = f"{room or 'none'} that it can use"
     else:
-        text = str(room or "none")
+        text = f"{room or 'none'}{_usable_text(row)}"
     return text + _conditions_text(row, horizon)
 
 
@@ -303,12 +311,15 @@ def _domain_text(shortage: NodeShortage) -> str:
 # The Pods, their nodes, and the jobs there
 
 
-def _pod_details(row: ShortageRow, horizon: Horizon) -> Iterator[Phrase]:
-    if len(row.parts) > 1:
-        counts = (f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in row.parts.items())
-        others = " with the other Pods of the gang" if row.has_other_shapes else ""
-        yield (f"{_join_names(list(counts))} must start together{others}",)
-    if horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
+def _pod_counts_text(parts: Mapping[GangPart, int]) -> str:
+    return _join_names([f"{part.name} ({count_noun(pods, 'Pod')})" for part, pods in parts.items()])
+
+
+def _pod_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
+    is_one_of_replicas = any(each.replicas for each in shortage.topology)
+    if len(row.parts) > 1 and row.parts != shortage.groups and not is_one_of_replicas:
+        yield (f"this counts {_pod_counts_text(row.parts)}",)
+    if shortage.horizon is Horizon.IF_EMPTY and row.unit is Unit.NODES and row.usable:
         pods = f"each of {_pods_text(row)}"
         yield (f"{pods} requests {_requests_text(row)}, and needs a node of its own",)
 
@@ -327,7 +338,7 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
             yield (f"{_pods_text(row)} {verb} not fit on {usable} that it can use: {names}",)
     elif total > 1 and row.in_use:
         verbs = ("is", "are") if shortage.horizon is Horizon.NOW else ("stays", "stay")
-        kind = " that it selects" if row.selector else _with_gpus(row)
+        kind = f" that {_selecting_group(row)} selects" if row.selector else _with_gpus(row)
         nodes = f"nodes{kind}{_domain_text(shortage)}"
         unusable = f", and {row.unusable_count} more cannot be used" if row.unusable_count else ""
         share = _share_text(row.in_use, total)
@@ -342,6 +353,11 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         yield (
             describe_nodes(NodesWithTrait(row.nearest, "has", f"{limit} {free} {row.resource} free{each}")),
         )
+
+
+def _selecting_group(row: ShortageRow) -> str:
+    part, *others = row.parts
+    return part.name if part.group and row.has_other_shapes and not others else "it"
 
 
 def _share_text(count: int, total: int) -> str:

@@ -1,11 +1,14 @@
 """Lower minCount, which can be changed, or minGroupCount, for which the tree is recreated."""
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Hashable, Iterator
 from functools import partial
 
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.state.state import State
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
@@ -43,14 +46,32 @@ def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Reme
         what = f"recreate the tree of {context.entity.kind} {context.entity.key} with {field} of {group.name}"
     edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
+    kind = Fix.LOWER_MINIMUM if group.kind == POD_GROUP else Fix.DROP_GROUPS
+    condition = ""
+    if roles := _differing_children(context.state, group):
+        kind = Fix.DROP_ROLES
+        condition = f"it can work with only {minimum} of its roles {first_few(roles)}"
     return Remedy(
-        kind=Fix.LOWER_MINIMUM if group.kind == POD_GROUP else Fix.DROP_GROUPS,
+        kind=kind,
+        condition=condition,
         phrase=(f"{what} {'to' if group.kind == POD_GROUP else 'lowered to'} {minimum}",),
         edits=(edit,),
         subjects=(group.subject,),
         before=str(group.min_count),
         after=str(minimum),
     )
+
+
+def _differing_children(state: State, group: Group) -> list[str]:
+    """Return the names of a composite's groups if they are no replicas: their Pods or their nodes differ."""
+
+    def pod_kinds(child: Group) -> frozenset[Hashable]:
+        members = map(state.members_of, state.leaf_group_keys(child.kind, child.key))
+        shapes = (state.pods[key].spec.shape for each in members for key in (*each.pending, *each.bound))
+        return frozenset(Counter((shape.requests, shape.node_selector) for shape in shapes).items())
+
+    children = [child.group for child in state.forest.tree(group).children]
+    return [child.name for child in children] if len(set(map(pod_kinds, children))) > 1 else []
 
 
 def _set_minimum_edit(context: SearchContext, group: Group, minimum: int) -> Edit | None:

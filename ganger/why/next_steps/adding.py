@@ -37,7 +37,9 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     extended = [_append_steps(case, each, _pod_slot_or_volume_steps(case, each)) for each in findings]
     causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
-    cures = (one for each in extended for one in each.remedies if one.kind is not Fix.DROP_GROUPS)
+    cures = (
+        one for each in extended for one in each.remedies if one.kind not in (Fix.DROP_GROUPS, Fix.DROP_ROLES)
+    )
     if not all(one.leaves_job_blocked for one in cures):
         return extended
     from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_unknown_cause

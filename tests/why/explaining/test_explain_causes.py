@@ -144,7 +144,7 @@ def one_is_leaving() -> MemoryLog:
             two_reasons,
             "1 of the 2 Pods it needs fits, g-1 does not: "
             "Pod default/svc on n1 must not run in the same kubernetes.io/hostname as Pods with role=train; "
-            "it requests 1 cpu, and no node has that much left for it",
+            "n2 has too little cpu left for it",
             id="no amount is lacking where another rule decides",
         ),
         pytest.param(
@@ -161,7 +161,7 @@ def one_is_leaving() -> MemoryLog:
         pytest.param(
             spread,
             "3 of the 4 Pods it needs fit, g-3 does not: the number of Pods with app=s may differ "
-            "by at most 1 between the values of zone; b has less than 1 cpu left for it",
+            "by at most 1 between the values of zone; b has too little cpu left for it",
             id="spreading",
         ),
         pytest.param(

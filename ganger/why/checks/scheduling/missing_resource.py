@@ -10,6 +10,7 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
+from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.wording import by_count, first_few
@@ -32,6 +33,7 @@ from ganger.why.checks.scheduling.unplaced_pods import (
     pods_summary_phrase,
     unplaced_pods,
 )
+from ganger.why.checks.shortage.record import find_shortage
 
 _SIMILARITY_CUTOFF: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
@@ -45,6 +47,7 @@ class _ResourceFault(NamedTuple):
     code: str
     clauses: tuple[str | Phrase, ...]
     remedies: tuple[Remedy, ...]
+    shortage: NodeShortage | None = None
 
 
 class MissingResourceCheck(Check):
@@ -85,7 +88,7 @@ class MissingResourceCheck(Check):
                 if lack is None or not _job_needs_these_pods(case, pods):
                     continue
                 reported.add(resource)
-                yield Finding(
+                finding = Finding(
                     code=lack.code,
                     status=unplaced.status,
                     summary=(f"{describe_pod_count(case, len(pods))} cannot get {resource}",),
@@ -93,6 +96,7 @@ class MissingResourceCheck(Check):
                     remedies=lack.remedies,
                     resource=resource,
                 )
+                yield finding if lack.shortage is None else finding.with_shortage(lack.shortage)
 
     def _diagnose_resource(self, case: Case, resource: str, pods: Sequence[Pod]) -> _ResourceFault | None:
         totals = case.state.nodes.allocatable_and_used_totals()
@@ -106,9 +110,15 @@ class MissingResourceCheck(Check):
         allocatable = {node: case.state.nodes.facts(node).allocatable.get(resource) for node in nodes}
         reported = {node: int(amount) for node, amount in allocatable.items() if amount is not None}
         unhealthy = count_unhealthy_devices(case, resource, reported)
-        if unhealthy and (not any(reported.values()) or _needs_repair(case, pods, resource, unhealthy)):
+        has_healthy = any(reported.values())
+        to_repair = _nodes_to_repair(case, pods, resource, unhealthy) if has_healthy else list(unhealthy)
+        if to_repair:
             capacity = sum(reported[node] + lost for node, lost in unhealthy.items())
-            sick = self._unhealthy_devices_fault(resource, unhealthy, capacity)
+            sick = self._unhealthy_devices_fault(resource, unhealthy, capacity, to_repair)
+            if has_healthy and (shortage := find_shortage(case, [Horizon.IF_EMPTY])):
+                named = {name for nodes in shortage.rows[0].too_small for name in nodes.names}
+                clauses = () if named.issuperset(unhealthy) else sick.clauses
+                sick = sick._replace(clauses=clauses, shortage=shortage)
             provider = failing_driver_pod(case, resource, unhealthy)
             return _blame_failing_driver_pod(provider, sick) if provider else sick
         # A Pod that selects no nodes is excluded from those with the resource by their taints, not by a
@@ -134,11 +144,11 @@ class MissingResourceCheck(Check):
         return lack
 
     def _unhealthy_devices_fault(
-        self, resource: str, lost: Mapping[str, int], capacity: int
+        self, resource: str, lost: Mapping[str, int], capacity: int, to_repair: Sequence[str]
     ) -> _ResourceFault:
         from ganger.why.counterfactuals.cordons import repair_devices_remedy
 
-        remedy = repair_devices_remedy(list(lost))
+        remedy = repair_devices_remedy(to_repair)
         number = sum(lost.values())
         verb = by_count(number, "is", "are")
         clauses = (
@@ -237,18 +247,28 @@ class MissingResourceCheck(Check):
         return _ResourceFault(self.codes[3], (absent,), (*install, without))
 
 
-def _needs_repair(case: Case, pods: Sequence[Pod], resource: str, unhealthy: Mapping[str, int]) -> bool:
-    """Return True if, even without other jobs, the job fits only with the `unhealthy` devices."""
+def _nodes_to_repair(
+    case: Case, pods: Sequence[Pod], resource: str, unhealthy: Mapping[str, int]
+) -> list[str]:
+    """Return nodes whose repair the job needs even without other jobs, if these are enough."""
+    if not unhealthy:
+        return []
     job = case.job
     room = FreeRoom(case.state, is_empty=True)
     needed = 1
     if job.pods_need_each_other is not None:
         room.subtract_pods(job.bound)
         needed = len(pods) - _count_spare_pods(case)
-    without_repair = room.count_fitting_pods(pods, resource)
-    for node, lost in unhealthy.items():
-        room.add_free_amount(node, resource, lost)
-    return without_repair < needed <= room.count_fitting_pods(pods, resource)
+    fitting = room.count_fitting_pods(pods, resource)
+    repaired = []
+    for node in sorted(unhealthy, key=lambda node: -unhealthy[node]):
+        if fitting >= needed:
+            break
+        room.add_free_amount(node, resource, unhealthy[node])
+        if (after := room.count_fitting_pods(pods, resource)) > fitting:
+            repaired.append(node)
+            fitting = after
+    return sorted(repaired) if fitting >= needed else []
 
 
 def _count_spare_pods(case: Case) -> int:
@@ -269,7 +289,7 @@ def _blame_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceF
         commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
     )
     fails = (ref, f" on {provider.node} fails, and seems to be its driver or device plugin")
-    return _ResourceFault(lack.code, (*lack.clauses, fails), (repair, *lack.remedies))
+    return lack._replace(clauses=(*lack.clauses, fails), remedies=(repair, *lack.remedies))
 
 
 def _device_resources_of(node: NodeFacts) -> list[str]:

@@ -5,13 +5,14 @@ from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
+import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
-from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, ShortageRow
+from ganger.domain.findings.shortage import GangPart, Horizon, NodeShortage, NodesWithTrait, ShortageRow
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
@@ -132,9 +133,42 @@ def shortage_of_demands(
                 runs_in_turn=rows[0].placed > 0 and _runs_with_minimum(waiting),
                 nominated=_nominated_pods(waiting, rows),
                 enclosing_group=_enclosing_group(case, waiting.entity, demand),
+                groups=_groups_starting_together(demand),
+                unusable_elsewhere=_unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else (),
                 hopeless=tuple(islice(_hopeless_groups(others), _MAX_ROWS)),
             )
     return None
+
+
+def _groups_starting_together(demand: Demand) -> dict[GangPart, int]:
+    while len(demand.children) == 1 and demand.choice is None:
+        (demand,) = demand.children
+    if demand.choice is not None:
+        return {}
+    return {child.part: sum(pods.number for pods in child.all_pod_sets) for child in demand.children}
+
+
+def _unusable_nodes_elsewhere(
+    gap: Gap, capacity: NodeCapacity, horizon: Horizon
+) -> tuple[NodesWithTrait, ...]:
+    """Return the unusable nodes of the other domains that might be enough with these nodes."""
+    if horizon is Horizon.NOW or len(gap.topology) != 1:
+        return ()
+    (topology,) = gap.topology
+    if topology.domain is None or topology.is_pinned:
+        return ()
+    need = gap.needs[0]
+    nodes = np.arange(len(capacity.columns))
+    if_empty = need.room_per_node(capacity.without_own_pods, Horizon.IF_EMPTY, nodes)
+    is_unusable = capacity.access(need.shape).selected & (if_empty == 0)
+    domains = capacity.columns.domains(topology.key)
+    room = domains.sum_by_domain(need.room_per_node(capacity, horizon, nodes))
+    gain = domains.sum_by_domain(is_unusable * if_empty.max())
+    has_usable_nodes = domains.sum_by_domain(if_empty) > 0
+    is_near = has_usable_nodes & (room < need.number) & (room + gain >= need.number)
+    is_near[domains.names.index(topology.domain)] = False
+    near_nodes = nodes[np.isin(domains.of, np.flatnonzero(is_near))]
+    return RowMaker(capacity, need, near_nodes, horizon).unusable_nodes()
 
 
 def _hopeless_groups(

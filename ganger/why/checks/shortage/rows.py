@@ -72,6 +72,9 @@ class RowMaker:
             unmet_labels=self._unmet_labels(),
         )
 
+    def unusable_nodes(self) -> tuple[NodesWithTrait, ...]:
+        return (*self._closed_nodes(), *self._small_nodes())
+
     def _selected_nodes(self) -> Mask:
         """Return the nodes that the Pods mean. A request for GPUs selects nodes as a label would."""
         selected = np.zeros_like(self._access.selected)
