@@ -65,8 +65,6 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
             yield from _holder_details(row.holders)
     for nodes in shortage.unusable_elsewhere[:_MAX_TRAITS]:
         yield (f"in another {shortage.topology[-1].noun}, {describe_nodes(nodes)}",)
-    if shortage.nominated:
-        yield ("that capacity is reserved for ", RefList(shortage.nominated), ", by nomination")
     for group, own in shortage.hopeless:
         yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
 
@@ -345,7 +343,8 @@ def _node_details(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:
         yield (f"{share} {nodes} {by_count(row.in_use, *verbs)} in use{unusable}",)
     yield from _unusable_node_details(row)
     if row.reserved:
-        yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for another job")),)
+        whom = (RefList(shortage.nominated), ", by nomination") if shortage.nominated else ("another job",)
+        yield (describe_nodes(NodesWithTrait(row.reserved, "has", "capacity reserved for ")), *whom)
     if row.nearest:
         free, _ = format_amount_pair(row.resource, row.nearest_free, row.requests[row.resource])
         limit = "only" if shortage.horizon is Horizon.NOW else "at best"

@@ -56,7 +56,7 @@ def test_custom_kinds_load_from_flag_environment_or_library_argument(ganger, mon
 
 
 @pytest.mark.slow(one_in=2)
-@pytest.mark.parametrize(("workers", "code", "text"), [(2, 0, "would start"), (3, 1, "1 of its 3 Pods")])
+@pytest.mark.parametrize(("workers", "code", "text"), [(2, 0, "would start"), (3, 1, "each of its 3 Pods")])
 @pytest.mark.parametrize("source", ["file", "store"])
 def test_whatif_simulates_the_pods_of_a_declared_custom_job(ganger, source, workers, code, text):
     ganger("apply", "-f", write_list("nodes.json", *NODES))

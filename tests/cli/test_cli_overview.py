@@ -73,7 +73,7 @@ def test_why_answers_from_an_exported_log_as_from_the_store(ganger, memory_clust
 def test_history_story_prints_each_finding_only_once(ganger):
     story = ganger("history", "--story", "llm", "-f", str(CLUSTERS / "audit.jsonl")).out
     assert story.count("Unschedulable: ") == 1
-    assert story.count("it needs 3 nodes with 1 nvidia.com/gpu free") == 1
+    assert " ".join(story.split()).count("it needs 3 nodes with 1 nvidia.com/gpu") == 1
 
 
 def test_queue_filters_by_namespace_unless_all_are_requested(ganger, memory_cluster):

@@ -99,7 +99,10 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     assert brief["at"] == {"position": int(memory_cluster.position), "time": "2026-01-01T00:01:00.000000Z"}
     (short,), (long,) = brief.pop("findings"), whole.pop("findings")
     assert whole | brief == whole
-    assert (short["summary"], short["clauses"]) == (long["summary"], long["clauses"][:1])  # without the users
+    assert (short["summary"], short["clauses"]) == (
+        long["summary"],
+        long["clauses"][:-1],
+    )  # without the users
     assert whole["quorum"]["minCount"] == 2
 
 

@@ -116,6 +116,12 @@ def check_shortage(sums, shortage, asked):
             judge.check_holders()
     if shortage.topology:
         check_best_domain(sums, shortage, around)
+    for part, count in shortage.groups.items():
+        assert 0 < count <= len(sums.waiting(part.name))
+        assert sums.children(part.name) or count == sums.missing(part.name)
+    for unusable in shortage.unusable_elsewhere:
+        elsewhere = RowJudge(sums, shortage, shortage.rows[0], around - set(nodes))
+        assert set(unusable.names) <= elsewhere.selected - elsewhere.usable
 
 
 def check_choice(sums, shortage):

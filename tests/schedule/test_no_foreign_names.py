@@ -91,9 +91,11 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
         cluster.apply(step)
         Worker(cluster).advance(clock, clock.now() + 5 * SECOND)
     cause = headline_text_for(cluster, "PodGroup/default/g", clock.now())
-    headline = why_job(cluster, Ref.parse("PodGroup/default/g")).findings[0]
+    answer = why_job(cluster, Ref.parse("PodGroup/default/g"))
+    headline = answer.findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
-    assert cause.partition(":")[0] in headline.summary
+    # An Event counts today's room, as the field `cause` does.
+    assert cause.partition(":")[0].partition(";")[0] in (headline.summary, answer.cause.clauses[0])
     conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition
     assert "zz" not in f"{cause} {conditions}"
     assert "zz" in headline.text or "in another" not in cause  # an administrator reads the names
@@ -115,9 +117,9 @@ def test_events_and_pods_on_real_server_name_nothing_of_other_namespaces(tmp_pat
             return cluster.client.get("/api/v1/namespaces/default/events").json()["items"]
 
         def explained():
-            return {
-                each["involvedObject"]["name"] for each in events() if "other namespace" in each["message"]
-            }
+            causes = {"big": "n1 has only 1 nvidia.com/gpu free", "web": "other namespace"}
+            messages = [(each["involvedObject"]["name"], each["message"]) for each in events()]
+            return {name for name, message in messages if name in causes and causes[name] in message}
 
         wait_until(lambda: explained() == {"big", "web"}, "both gangs have their cause")
         assert "zz" not in json.dumps([[each["message"] for each in events()], cluster.objects("Pod")])

@@ -287,7 +287,7 @@ def test_home_page_of_recorded_kueue_day_links_to_ten_longest_waits(
     links = [each for each in _page(api, "/clusters/day/ui").links if "/namespaces/" in each]
     assert len(links) == 10
     text = _html(api, links[0])
-    assert "Has not started" in text
+    assert ">Waits" in text
     rivals = re.findall(
         pattern := r'<li><a href="[^"]*">(Job [^<]+)</a>(?: <span class="faint">overtook|</li>)', text
     )

@@ -173,6 +173,8 @@ def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None
     text = _text(api)
     told = api.get(f"{GANGER_V1}/namespaces/default/podgroups/g/why")
     assert shorten_gpu_amounts(told["findings"][0]["clauses"][0]) in text
-    assert told["findings"][0]["clauses"][0].startswith("it needs 4 nodes with 8 nvidia.com/gpu free, 3 have")
+    assert told["findings"][0]["summary"].startswith(
+        "it needs 4 nodes with 8 nvidia.com/gpu free, and only 3"
+    )
     assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text
     assert "There is room for 3." in text

@@ -191,7 +191,7 @@ def test_verdict_and_cause_or_first_remedy_are_visible_without_scrolling_or_scri
         WAITING: "cannot start",
         f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0": "cannot start",
         f"/clusters/{TREE}/ui/namespaces/agents/compositepodgroups/ray-ppo": "cannot start",
-        "/clusters/queues/ui/namespaces/research/jobs/train": "it waits",
+        "/clusters/queues/ui/namespaces/research/jobs/train": "waits its turn",
     }
     size = {"width": width, "height": height}
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:

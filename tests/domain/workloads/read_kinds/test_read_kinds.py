@@ -211,7 +211,7 @@ def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, pa
 @pytest.mark.parametrize(
     ("name", "words"),
     [
-        ("kueue-elastic-scale-up", "it needs 4 nvidia.com/gpu"),
+        ("kueue-elastic-scale-up", "it needs 4 more nvidia.com/gpu"),
         ("kueue-admission-gated", "admission-gated-by: "),
         ("kai-queue-in-other-shard", "node-pool="),
     ],
