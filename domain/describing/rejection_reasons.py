@@ -11,7 +11,9 @@ from typing import Final
 
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
 from ganger.domain.log.events import Advised, GroupAttempted, ShapeFinding
-from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
+from ganger.domain.nodes.plugins.node_name import NodeName
+from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 
 REASONS_PREFIX: Final = "nodes are available: "
@@ -25,7 +27,7 @@ VAGUE_REASONS: Final = ((GANG_REJECTED,), (NO_REASON,))
 """The results of `message_reasons` that name no cause."""
 
 _SELECTORS_AND_TAINTS: Final = (
-    *(plugin.reason for plugin in NODE_FILTERS),
+    *(plugin.reason for plugin in (NodeUnschedulable, NodeName, TaintToleration, NodeAffinityPlugin)),
     "node(s) didn't satisfy plugin(s) [NodeAffinity]",
     "node(s) didn't match node selector",
     "node is unschedulable",

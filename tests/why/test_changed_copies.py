@@ -108,13 +108,15 @@ SERVICE = thing(
     [
         pytest.param(gang("old", "n1"), 2, "waits its turn", 1, "have 1 unhealthy GPU each", id="busy"),
         pytest.param([SERVICE], 2, "cannot start", 0, "have 1 unhealthy GPU each", id="a service"),
-        pytest.param(gang("old", "n1"), 3, "cannot start", 0, "are unhealthy on n3, n4", id="too few"),
+        pytest.param(
+            gang("old", "n1"), 3, "cannot start", 0, "n[3-4] have 1 unhealthy GPU each", id="too few"
+        ),
         pytest.param(
             [node("n5", taint="node.kubernetes.io/not-ready")],
             3,
             "cannot start",
             0,
-            "are unhealthy",
+            "n[3-4] have 1 unhealthy GPU each",
             id="or a node",
         ),
         pytest.param(

@@ -104,4 +104,5 @@ def test_groups_that_share_a_pool_are_not_called_the_whole_gang():
     groups = [*child("head", 1, 1, "b"), *child("learn", 2, 2), *child("roll", 3, 2)]
     text = text_of(ROOT, node("b", 1), root(3), *groups)
     assert "and the usable nodes have" in text
-    assert "must start together with the other Pods of the gang" in text
+    assert "head (1 Pod), learn (2 Pods) and roll (3 Pods) must start together" in text
+    assert "this counts learn (2 Pods) and roll (3 Pods)" in text

@@ -115,7 +115,8 @@ class MissingResourceCheck(Check):
         if to_repair:
             capacity = sum(reported[node] + lost for node, lost in unhealthy.items())
             sick = self._unhealthy_devices_fault(resource, unhealthy, capacity, to_repair)
-            if has_healthy and (shortage := find_shortage(case, [Horizon.IF_EMPTY])):
+            shortage = find_shortage(case, [Horizon.IF_EMPTY])
+            if shortage is not None and shortage.rows[0].usable:
                 named = {name for nodes in shortage.rows[0].too_small for name in nodes.names}
                 clauses = () if named.issuperset(unhealthy) else sick.clauses
                 sick = sick._replace(clauses=clauses, shortage=shortage)
