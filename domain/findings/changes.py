@@ -1,0 +1,71 @@
+"""Changes of a cluster or of a job, and the blame: those changes without which a job could start."""
+
+import enum
+from typing import Any, NamedTuple, TypeAlias
+
+import msgspec
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.phrase import Ref
+
+
+class ListItem(NamedTuple):
+    """A step of a path that selects the item of a list with these values, such as a taint by its key."""
+
+    identity: tuple[tuple[str, str], ...]
+
+
+FieldPath: TypeAlias = tuple[str | ListItem, ...]
+
+
+class FieldChange(msgspec.Struct, frozen=True):
+    """A field of a manifest, with its value before and after a change. None stands for an absent field."""
+
+    path: FieldPath
+    before: Any
+    after: Any
+
+
+class Action(enum.StrEnum):
+    """What has happened to an object."""
+
+    CREATED = "created"
+    UPDATED = "updated"
+    DELETED = "deleted"
+    GREW = "grew"
+    """A service came, or got more Pods."""
+    RESUBMITTED = "resubmitted"
+    """A job differs from its last run that started."""
+
+
+class Change(msgspec.Struct, frozen=True, kw_only=True):
+    """One change that can be undone by itself, logged at `position`, at the time `at` in microseconds."""
+
+    action: Action
+    kind: str
+    """The kind as an edit names it: `Node`, `ClusterQueue.kueue.x-k8s.io`."""
+    ref: Ref
+    position: int
+    at: int
+    writer: str | None = None
+    fields: tuple[FieldChange, ...] = ()
+    """The changed field first, and then those that follow from it, such as the taint of a cordon."""
+    manifest: Manifest | None = None
+    """The object that was created or deleted."""
+    pods: tuple[str, ...] = ()
+    """The keys of the Pods by which a service grew."""
+    pods_before: int = 0
+    """How many Pods that service had before."""
+    last_run: Ref | None = None
+    """The run from which a job differs."""
+
+
+SCHEDULER_CONFIGURATION = "KubeSchedulerConfiguration"
+"""The `kind` of a change of the scheduler's configuration."""
+
+
+class Blame(msgspec.Struct, frozen=True):
+    """The changes that stop a job, the oldest first. `limits` say why the search may have missed some."""
+
+    changes: tuple[Change, ...] = ()
+    limits: tuple[str, ...] = ()
