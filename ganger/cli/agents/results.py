@@ -95,6 +95,21 @@ class ToolRemedy(ToolData):
     commands: list[str] = []
 
 
+class ToolChange(ToolData):
+    """A past change that stops the job. It may have been meant."""
+
+    quoted: Literal[True] = Field(description=_QUOTED)
+    position: int | None = None
+    time: str
+    writer: str | None = Field(None, description="A user, or what a program calls itself.")
+    object: str | None = None
+    action: str
+    field: str | None = None
+    before: Any = None
+    after: Any = None
+    text: str
+
+
 class ToolAdmission(ToolData):
     """What Kueue would do with the job now: `admitted`, `preempts` or `waits`."""
 
@@ -121,6 +136,7 @@ class WhyAnswer(ToolAnswer):
     waiting_since: str | None = None
     findings: list[ToolFinding] = Field(description="The main cause is first.")
     warnings: list[ToolWarning] = Field([], description="What else is said of its objects, the newest first.")
+    changes: list[ToolChange] = Field([], description="If left out, something may still have changed.")
     would_help: list[ToolRemedy] = Field(description="Alternatives, the most sensible one first.")
     admission: ToolAdmission | None = None
     holders: list[ToolHolder] = Field([], description="The five largest.")

@@ -32,6 +32,7 @@ from ganger.why.waiting.overview_items import UnstartedJob
 Fields = dict[str, Any]
 
 _MAX_CAPACITY_USERS: Final = 5
+_MAX_CHANGES: Final = 10
 _QUOTING_EVENT_TYPES: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
@@ -49,10 +50,19 @@ def why_result_fields(told: Explanation) -> Fields:
                 told, (each.said for each in told.findings if each.said)
             )
         ],
+        "changes": [{**asdict(each), "quoted": True} for each in (told.changes or ())[:_MAX_CHANGES]],
         "would_help": remedies_of(told),
         "holders": told.holders[:_MAX_CAPACITY_USERS],
-        "notes": [*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
+        "notes": [*staleness_notes(told.not_watched), *_blame_notes(told), *_remedy_search_notes(told)],
     }
+
+
+def _blame_notes(explanation: Explanation) -> Iterator[str]:
+    count = len(explanation.changes or ())
+    if count > _MAX_CHANGES:
+        yield f"`changes` has only the oldest {_MAX_CHANGES} of {count} changes"
+    for limit in explanation.changes_limits or ():
+        yield f"`changes` may be incomplete: {limit}"
 
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:

@@ -7,6 +7,7 @@ All numbers of lines are those of a screen of 100 columns; a narrower screen get
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -31,7 +32,8 @@ from ganger.why.answer.headline import (
     warnings_not_yet_shown,
     without_side_remarks,
 )
-from ganger.why.answer.wait_lines import format_time_since
+from ganger.why.answer.shown_changes import change_lines
+from ganger.why.answer.wait_lines import format_past_time, format_time_since
 
 
 class LineBudget(NamedTuple):
@@ -52,6 +54,7 @@ _MAX_QUOTE_CHARS: Final = 600
 _MAX_WARNING_CHARS: Final = 240
 _MAX_OTHER_CAUSES: Final = 4
 _MAX_OTHER_FACTS: Final = 3
+_MAX_CHANGES: Final = 4
 _MAX_REMEDIES: Final = 4
 _DOUBTS_LABEL: Final = "Not checked"
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
@@ -146,6 +149,20 @@ def _fit_causes_to_lines(
     if len(first) > left:
         first[left - 1 :] = [truncate_line("; ".join(first[left - 1 :]), width)]
     return found, True
+
+
+def add_changes(page: TextLines, answer: Explanation, *, is_whole: bool, exact: bool) -> None:
+    """Add the past changes that stop the job, and why the search may have missed some."""
+    lines = change_lines(answer.changes or ())
+    shown = lines if is_whole or len(lines) <= _MAX_CHANGES else lines[: _MAX_CHANGES - 1]
+    format_time = partial(format_past_time, answer, exact=exact)
+    texts = [each.describe(format_time, all_positions=is_whole) for each in shown]
+    if len(shown) < len(lines):
+        texts.append(f"and {len(lines) - len(shown)} later changes")
+    wrapped = [line for text in texts for line in wrap_lines(text, page.fact_width, hang=2)]
+    most = None if is_whole else page.scale_line_count(2)
+    limits = wrap_lines("; ".join(answer.changes_limits or ()), page.fact_width, most)
+    page.add_labelled_lines("Changed" if lines else "Changed?", [*wrapped, *limits])
 
 
 def add_quoted_messages(

@@ -10,6 +10,7 @@ from ganger.cli.text.short_answer import (
     MAX_ANSWER_LINES,
     LineBudget,
     add_causes,
+    add_changes,
     add_headline,
     add_quoted_messages,
     add_remedies,
@@ -120,6 +121,7 @@ def _add_causes_and_remedies(
     )
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0
+    add_changes(page, answer, is_whole=is_whole, exact=exact)
     return add_remedies(
         page, answer, is_whole=is_whole, searched=searched, must_fit=budget == LINE_BUDGETS[-1]
     )

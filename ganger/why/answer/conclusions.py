@@ -18,6 +18,7 @@ from ganger.domain.describing.figures import (
     Quorum,
     VerdictKind,
 )
+from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, render_finding, render_warnings
@@ -25,6 +26,7 @@ from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
+from ganger.why.answer.shown_changes import render_changes
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.warnings import ObjectWarning
 from ganger.why.explaining.analysis import Analysis, RootCause
@@ -104,6 +106,7 @@ class Conclusions:
     wait: WaitSummary = field(default_factory=WaitSummary)
     before: "Conclusions | None" = None
     titles: dict[str, str] = field(default_factory=dict)
+    blame: Blame = field(default_factory=Blame)
 
     @classmethod
     def from_analysis(cls, analysis: Analysis) -> "Conclusions":
@@ -138,6 +141,8 @@ def build_explanation(
         outlook=concluded.outlook,
         findings=tuple(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
+        changes=render_changes(concluded.blame.changes, audience) or UNSET,
+        changes_limits=concluded.blame.limits or UNSET,
         would_help=render_remedies(concluded.remedies, audience),
         would_help_cut_off=bool(concluded.not_tried),
         would_help_not_tried=concluded.not_tried or UNSET,

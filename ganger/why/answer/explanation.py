@@ -1,6 +1,6 @@
 """The answer of `why`, as users read it in JSON. `conclusions.py` is the one place that makes it."""
 
-from typing import Optional
+from typing import Any, Optional
 
 from msgspec import UNSET, UnsetType, field
 
@@ -100,6 +100,32 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     def is_not_enough(self) -> bool:
         """Return True if the job would still be blocked after this change, even when running jobs end."""
         return bool(self.remains) and not self.then_waits
+
+
+class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
+    """A past change that stops the job. On a copy without all these changes, the job can start or wait."""
+
+    position: int | None = None
+    """The position of the change in the log. None if the reader may not see the object."""
+    time: str
+    """The time of the change, in RFC 3339."""
+    writer: str | None = None
+    """The user or the field manager that made the change. None if the writer is unknown or hidden."""
+    object: str | None = None
+    """The subject of the changed object. None if the reader may not see the object."""
+    action: str
+    """`created`, `updated` or `deleted`; `grew` for a service that came or got more Pods; `resubmitted` for a
+    job that differs from its last run."""
+    field: str | None = None
+    """The path of the changed field. None if the object changed as a whole, or is hidden."""
+    before: Any = None
+    """The value of the field before the change. None if the field was absent."""
+    after: Any = None
+    """The value of the field after the change. None if the field is absent."""
+    text: str
+    """The change in words."""
+    summary: str
+    """The words for this change and all equal changes together. Equal changes have the same summary."""
 
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
@@ -225,6 +251,11 @@ class Explanation(Brief, frozen=True, kw_only=True):
     """The argument that shows that no placement exists, or None."""
     missed: tuple[PodPlacement, ...] = ()
     """A placement that exists, but that the scheduler did not find. Otherwise empty."""
+    changes: tuple[BlamedChange, ...] | UnsetType = UNSET
+    """The past changes that stop the job, the oldest first. Left out if none was found or searched for, which
+    does not mean that nothing changed."""
+    changes_limits: tuple[str, ...] | UnsetType = UNSET
+    """Why the search may have missed such a change: the deadline, a gap or a prune. Otherwise left out."""
     would_help: tuple[HelpfulChange, ...] = ()
     """The changes that would help the object to start, the most sensible one first."""
     would_help_cut_off: bool = False

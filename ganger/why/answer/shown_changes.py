@@ -1,0 +1,102 @@
+"""Words the changes that stop a job for a reader, and joins equal changes into one line."""
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.changes import Action, Change
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import by_count, first_few
+from ganger.why.answer.explanation import BlamedChange
+
+_SERVICE_ACCOUNT: Final = "system:serviceaccount:"
+
+
+def render_changes(changes: Sequence[Change], audience: Audience) -> tuple[BlamedChange, ...]:
+    """Return an entry for each change, the oldest first."""
+    if not changes:
+        return ()
+    visible = [each for each in changes if audience.sees(each.ref.subject)]
+    hidden = [
+        _render_hidden_change(each, audience) for each in changes if not audience.sees(each.ref.subject)
+    ]
+    entries = [*_render_visible_changes(visible, audience), *hidden]
+    return tuple(sorted(entries, key=lambda each: (each.time, each.position or 0)))
+
+
+def _render_visible_changes(changes: Sequence[Change], audience: Audience) -> Iterator[BlamedChange]:
+    from ganger.domain.describing.change_words import describe_changes, field_name, group_equal_changes
+
+    for equal in group_equal_changes(changes):
+        summary = audience.render(describe_changes(equal))
+        for change in equal:
+            field = change.fields[0] if change.fields else None
+            yield BlamedChange(
+                position=change.position,
+                time=rfc3339_micro(change.at),
+                writer=_visible_writer(change.writer, audience),
+                object=change.ref.subject,
+                action=change.action.value,
+                field=None if field is None else field_name(field.path),
+                before=None if field is None else field.before,
+                after=None if field is None else field.after,
+                text=audience.render(describe_changes([change])),
+                summary=summary,
+            )
+
+
+def _visible_writer(writer: str | None, audience: Audience) -> str | None:
+    """Return the writer, unless it is a ServiceAccount of a namespace that the reader may not see."""
+    if writer is None or not writer.startswith(_SERVICE_ACCOUNT):
+        return writer
+    namespace, _, name = writer.removeprefix(_SERVICE_ACCOUNT).partition(":")
+    return writer if audience.sees(f"ServiceAccount/{namespace}/{name}") else None
+
+
+def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
+    """Return only the kind, the action and the time, as a tenant sees them of any other object."""
+    verb = "got more Pods" if change.action is Action.GREW else f"was {change.action.value}"
+    text = audience.render((change.ref, f" {verb}"))
+    return BlamedChange(time=rfc3339_micro(change.at), action=change.action.value, text=text, summary=text)
+
+
+class ChangeLine(NamedTuple):
+    """Equal changes, the oldest first."""
+
+    changes: Sequence[BlamedChange]
+
+    @property
+    def summary(self) -> str:
+        return self.changes[0].summary
+
+    @property
+    def positions(self) -> list[int]:
+        return sorted({each.position for each in self.changes if each.position is not None})
+
+    @property
+    def writers(self) -> str:
+        """Return `by NAME`; empty if no writer is known."""
+        writers = dict.fromkeys(each.writer for each in self.changes if each.writer)
+        if not writers:
+            return ""
+        are_all_known = all(each.writer for each in self.changes)
+        return f"{'by' if are_all_known else 'partly by'} {first_few(writers)}"
+
+    def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
+        """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
+        first = format_time(self.changes[0].time)
+        last = format_time(self.changes[-1].time)
+        when = first if first == last else f"first {first}, last {last}"
+        lead = ", ".join(filter(None, (when, self.writers)))
+        positions = [str(each) for each in self.positions]
+        if not positions:
+            return f"{lead}: {self.summary}"
+        listed = ", ".join(positions) if all_positions else first_few(positions)
+        return f"{lead}: {self.summary} ({by_count(len(positions), 'position', 'positions')} {listed})"
+
+
+def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
+    by_summary: dict[str, list[BlamedChange]] = {}
+    for change in changes:
+        by_summary.setdefault(change.summary, []).append(change)
+    return [ChangeLine(equal) for equal in by_summary.values()]
