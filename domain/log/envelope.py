@@ -6,9 +6,11 @@ event changes all later hashes. The name of the stream is not in the line: a cop
 same hashes.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 SCHEDULER = "scheduler"
 USER = "user"
@@ -16,6 +18,28 @@ IMPORT = "import"
 OBSERVER = "observer"
 """The actors of events, in this order: ganger's decisions, users' requests, recorded facts that are imported
 for ganger to decide on, and facts that are observed in a real cluster."""
+
+
+class Writers(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Who changed an object of a real cluster."""
+
+    audited: bool = False
+    """Whether the names are users of an audit log. Otherwise they are managers in `managedFields`."""
+    fields: dict[str, str] = {}
+    """The writer of each field, by a path such as `/spec/taints`. The longest matching path counts. An empty
+    name means that the writer is unknown."""
+    object: str = ""
+    """Who created or deleted the object."""
+
+
+def path_step(name: str) -> str:
+    """Return a step of a path in `Writers.fields`, escaped as in a JSON Pointer (RFC 6901)."""
+    return "/" + name.replace("~", "~0").replace("/", "~1")
+
+
+def item_step(identity: Iterable[tuple[str, object]]) -> str:
+    """Return the step to the item of a list that has these values, such as `/type=Ready`."""
+    return path_step(",".join(sorted(f"{name}={value}" for name, value in identity)))
 
 
 class Draft(msgspec.Struct, frozen=True, kw_only=True):
@@ -31,6 +55,7 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
     payload: bytes
     actor: str
     cause: int | None = None
+    writers: Writers | None = None
 
 
 class Envelope(msgspec.Struct, frozen=True, kw_only=True, rename={"kind": "type"}):
@@ -59,6 +84,8 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, rename={"kind": "type"
     """The type of the event. It decides which fields the payload has."""
     version: int
     """The schema version of the payload. An older version lacks the fields that were added later."""
+    writers: Writers | UnsetType = UNSET
+    """Who changed the object in a real cluster. It is left out for Pods, and if no writer is known."""
 
 
 _decode_envelope = msgspec.json.Decoder(Envelope).decode
@@ -96,6 +123,7 @@ def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
             subjects=draft.subjects,
             kind=draft.type,
             version=draft.version,
+            writers=draft.writers or UNSET,
         )
     )
 

@@ -15,6 +15,7 @@ import msgspec
 
 from ganger.domain.log.decision_events import *
 from ganger.domain.log.envelope import Fact as Fact
+from ganger.domain.log.envelope import Writers
 from ganger.domain.log.object_events import *
 from ganger.domain.log.observed_events import *
 
@@ -46,11 +47,16 @@ VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
-    """A decoded event of the log: its position, the time when it was appended, and its payload."""
+    """A decoded event of the log: its position, the time when it was appended, and its payload.
+
+    `actor` and `writers` are those of its line. Only an event that was read from a log has them.
+    """
 
     position: int
     at: int
     payload: Payload
+    actor: str = ""
+    writers: Writers | None = None
 
 
 def kind_of(payload: Fact) -> str:

@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Draft, canonical_json, decode_line
+from ganger.domain.log.envelope import Draft, Writers, canonical_json, decode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Payload, subjects_of_event
 
 _Finding = dict[str, Any]
@@ -190,10 +190,10 @@ class EventReader:
             raise CorruptLog(
                 f"{kind} of schema version {envelope.version} cannot be read: {failure!r}", position=position
             ) from failure
-        return Event(position, envelope.at, typed)
+        return Event(position, envelope.at, typed, envelope.actor, envelope.writers or None)
 
 
-class _Line(Event, frozen=True, gc=False):
+class _Line(Event, frozen=True, kw_only=True, gc=False):
     """An event plus its schema version, so that one pass decodes both."""
 
     version: int
@@ -215,7 +215,9 @@ def _position_of_line(line: bytes) -> int:
 EVENT_READER = EventReader()
 
 
-def encode_event_for_append(payload: Payload, *, actor: str, cause: int | None = None) -> Draft:
+def encode_event_for_append(
+    payload: Payload, *, actor: str, cause: int | None = None, writers: Writers | None = None
+) -> Draft:
     """Wrap `payload` as a Draft in the current schema version."""
     kind = type(payload).__name__
     return Draft(
@@ -225,4 +227,5 @@ def encode_event_for_append(payload: Payload, *, actor: str, cause: int | None =
         payload=_encode(payload),
         actor=actor,
         cause=cause,
+        writers=writers,
     )

@@ -1,0 +1,35 @@
+"""Names the writer of a logged change."""
+
+from collections.abc import Mapping
+from itertools import accumulate
+
+from ganger.domain.findings.changes import FieldChange, FieldPath, ListItem
+from ganger.domain.log.envelope import USER, item_step, path_step
+from ganger.domain.log.events import Event
+
+
+def writer_of(event: Event, field: FieldChange | None) -> str | None:
+    """Return who changed `field` in this event; None if that is unknown.
+
+    Without a field, return who created or deleted the object. The event must have been read from a log.
+    """
+    role, _, user = event.actor.partition(":")
+    if role == USER:
+        return user or None
+    writers = event.writers
+    if writers is None:
+        return None
+    if field is None:
+        return writers.object or None
+    if field.after is None and not writers.audited:
+        return None  # a removed field has no manager
+    return _sole_writer(writers.fields, field.path)
+
+
+def _sole_writer(writers: Mapping[str, str], path: FieldPath) -> str | None:
+    """Return the writer of the field at `path`, unless a part of the field has another writer."""
+    steps = (item_step(step.identity) if isinstance(step, ListItem) else path_step(step) for step in path)
+    prefixes = list(accumulate(steps, initial=""))
+    writer = next((writers[prefix] for prefix in reversed(prefixes) if prefix in writers), "")
+    is_shared = any(name != writer for part, name in writers.items() if part.startswith(f"{prefixes[-1]}/"))
+    return None if is_shared else writer or None
