@@ -24,6 +24,8 @@ class FieldChange(msgspec.Struct, frozen=True):
     path: FieldPath
     before: Any
     after: Any
+    successors: tuple[ListItem, ...] = ()
+    """For an item that left a list whose order matters: the items that came after it."""
 
 
 class Action(enum.StrEnum):

@@ -1,0 +1,224 @@
+"""The one wording of a change, for `history`, `diff`, the page and `why`: the field, before and after."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final, assert_never
+
+from ganger.domain.describing.field_changes import QUOTA_FIELDS
+from ganger.domain.findings.changes import (
+    SCHEDULER_CONFIGURATION,
+    Action,
+    Change,
+    FieldChange,
+    FieldPath,
+    ListItem,
+)
+from ganger.domain.findings.phrase import Phrase, Private, RefList
+from ganger.domain.kube.taints import format_taint, parse_taint
+from ganger.domain.kube.wording import compress_names, count_noun, first_few
+
+_LONGEST_VALUE: Final = 160
+_MOST_FIELDS: Final = 6
+_CORDON: Final = ("spec", "unschedulable")
+_CORDON_TAINT: Final = ListItem((("key", "node.kubernetes.io/unschedulable"), ("effect", "NoSchedule")))
+
+
+def group_equal_changes(changes: Iterable[Change]) -> list[list[Change]]:
+    """Group the changes that one writer made alike to several objects, in the order of their first."""
+    groups: dict[object, list[Change]] = {}
+    for index, change in enumerate(changes):
+        values = [(field.path, field.before, field.after) for field in change.fields[:1]]
+        likeness = (change.action, change.kind, change.ref.namespace, change.writer, repr(values))
+        stands_alone = change.action in (Action.GREW, Action.RESUBMITTED)
+        groups.setdefault(index if stands_alone else likeness, []).append(change)
+    return list(groups.values())
+
+
+def describe_changes(equal: Sequence[Change]) -> Phrase:
+    """Return a sentence for one group of `group_equal_changes`, without time, writer and position.
+
+    A reader who may not see the object learns neither its name nor its values.
+    """
+    change = equal[0]
+    predicate = _describe_action(change)
+    if change.action is Action.RESUBMITTED:
+        return (predicate,)
+    if change.kind == SCHEDULER_CONFIGURATION:
+        return (f"the scheduler's configuration {predicate}",)
+    refs = tuple(sorted({each.ref for each in equal}))
+    if len(refs) > 1 and predicate.startswith("was "):
+        predicate = f"were {predicate.removeprefix('was ')}"
+    if change.kind == "Node" and len(refs) == 1:
+        return (f"node {change.ref.name} {predicate}",)
+    if change.kind == "Node":
+        names = sorted((ref.name for ref in refs), key=lambda name: (len(name), name))
+        return (f"{len(refs)} nodes {predicate}: {first_few(compress_names(names))}",)
+    vague = {Action.UPDATED: "changed", Action.GREW: "grew"}.get(change.action, predicate)
+    return (change.ref if len(refs) == 1 else RefList(refs), " ", Private(change.ref, predicate, vague))
+
+
+def _describe_action(change: Change) -> str:
+    match change.action:
+        case Action.CREATED | Action.DELETED:
+            return f"was {change.action}"
+        case Action.UPDATED:
+            return describe_field(change.kind, change.fields[0]) if change.fields else "changed"
+        case Action.GREW:
+            pods = count_noun(change.pods_before + len(change.pods), "Pod")
+            return f"grew from {change.pods_before} to {pods}" if change.pods_before else f"started {pods}"
+        case Action.RESUBMITTED:
+            return _compare_with_last_run(change.fields[0])
+        case unknown:
+            assert_never(unknown)
+
+
+def _compare_with_last_run(field: FieldChange) -> str:
+    before = format_value(field.before)
+    after = format_value(field.after)
+    match field.path:
+        case (*_, "resources", "requests", str(resource)):
+            had = f"requested {'no' if field.before is None else before} {resource}"
+        case (*_, "nodeSelector", str(key)) if field.before is None:
+            return f"its last run did not select nodes by {key}, this one selects {key}={after}"
+        case (*_, "nodeSelector", str(key)):
+            now = "does not" if field.after is None else f"{key}={after}"
+            return f"its last run selected {key}={before}, this one {now}"
+        case (*_, "tolerations", ListItem()) if field.after is None:
+            return f"its last run tolerated {format_taint(parse_taint(field.before))}, this one does not"
+        case _ if field.before is None:
+            return f"its last run had no {_name_in_job(field.path)}, this one has {after}"
+        case _:
+            had = f"had {_name_in_job(field.path)} {before}"
+    return f"its last run {had}, this one {after}"
+
+
+def _name_in_job(path: FieldPath) -> str:
+    return field_name(tuple(step for step in path if step not in ("spec", "template")) or path)
+
+
+def describe_fields(kind: str, fields: Sequence[FieldChange]) -> str:
+    """Describe the fields of one update in one line, without the object's name; "" if there are none."""
+    texts = [describe_field(kind, field) for field in without_implied_fields(fields)]
+    if len(texts) > _MOST_FIELDS:
+        texts[_MOST_FIELDS:] = [f"changed {count_noun(len(texts) - _MOST_FIELDS, 'more field')}"]
+    return "; ".join(texts)
+
+
+def without_implied_fields(fields: Sequence[FieldChange]) -> list[FieldChange]:
+    """Leave out a node's capacity beside its allocatable amount, and the taint of a cordon beside it."""
+    paths = {field.path for field in fields}
+    implied = {("status", "capacity", path[-1]) for path in paths if path[:2] == ("status", "allocatable")}
+    if _CORDON in paths:
+        implied.add(("spec", "taints", _CORDON_TAINT))
+    return [field for field in fields if field.path not in implied]
+
+
+def describe_field(kind: str, field: FieldChange) -> str:
+    """Return what an object did, to follow its name: `was cordoned`, `lost the label pool=train`."""
+    if kind == "Node" and (text := _describe_node_field(field)):
+        return text
+    before = format_value(field.before)
+    after = format_value(field.after)
+    match field.path:
+        case ("metadata", "labels", str(key)):
+            return _describe_entry("label", field, f"{key}={field.before}", f"{key}={field.after}")
+        case ("metadata", "deletionTimestamp") if field.before is None:
+            return "was marked for deletion"
+        case ("spec", "hard", str(resource)):
+            return _describe_amount("limit", resource, field)
+        case (*_, "flavors", ListItem() as flavor, "resources", ListItem() as item, str(quota)) if (
+            quota in QUOTA_FIELDS
+        ):
+            return f"{_describe_amount(quota, _item_name(item), field)} in flavor {_item_name(flavor)}"
+        case (*_, "flavors" | "devices" | "schedulingGates" as items, ListItem() as item):
+            noun = "scheduling gate" if items == "schedulingGates" else str(items).removesuffix("s")
+            return _describe_entry(noun, field, _item_name(item), _item_name(item))
+    name = field_name(field.path)
+    if field.before is None:
+        return f"got {name}: {after}"
+    if field.after is None:
+        return f"lost {name}, which was {before}"
+    return f"changed {name}" if before == after else f"changed {name} from {before} to {after}"
+
+
+def _describe_node_field(field: FieldChange) -> str | None:
+    match field.path:
+        case ("spec", "unschedulable"):
+            return "was cordoned" if field.after else "was uncordoned"
+        case ("spec", "taints", ListItem()):
+            taint = format_taint(parse_taint(field.after or field.before))
+            return _describe_entry("taint", field, taint, taint)
+        case ("spec", "taints", ListItem(identity), "value"):
+            before = format_taint(parse_taint(dict(identity, value=field.before)))
+            after = format_taint(parse_taint(dict(identity, value=field.after)))
+            return f"went from the taint {before} to {after}"
+        case ("status", "allocatable", str(resource)):
+            return f"went from {field.before or 0} to {field.after or 0} allocatable {resource}"
+        case ("status", "capacity", str(resource)):
+            return _describe_amount("capacity", resource, field)
+        case ("status", "conditions", ListItem() as condition):
+            return _describe_condition(_item_name(condition), (field.after or {}).get("status"))
+        case ("status", "conditions", ListItem() as condition, "status"):
+            return _describe_condition(_item_name(condition), field.after)
+        case _:
+            return None
+
+
+def _describe_condition(name: str, status: str | None) -> str:
+    match name, status:
+        case "Ready", "True":
+            return "became Ready"
+        case "Ready", "False":
+            return "became NotReady"
+        case "Ready", "Unknown":
+            return "stopped reporting, and became NotReady"
+        case _, None:
+            return f"lost the condition {name}"
+        case _:
+            return f"got the condition {name}={status}"
+
+
+def _describe_entry(noun: str, field: FieldChange, before: str, after: str) -> str:
+    if field.before is None:
+        return f"got the {noun} {after}"
+    if field.after is None:
+        return f"lost the {noun} {before}"
+    return f"went from {before} to {after}"
+
+
+def _describe_amount(noun: str, resource: str, field: FieldChange) -> str:
+    if field.before is None:
+        return f"got a {noun} of {field.after} {resource}"
+    if field.after is None:
+        return f"lost the {noun} of {field.before} {resource}"
+    return f"went from a {noun} of {field.before} to {field.after} {resource}"
+
+
+def field_name(path: FieldPath) -> str:
+    """Format a path: `metadata.labels.pool`, `spec.containers[main].resources.limits[nvidia.com/gpu]`."""
+    return "".join(map(_format_step, path)).removeprefix(".")
+
+
+def _format_step(step: str | ListItem) -> str:
+    if isinstance(step, ListItem):
+        return f"[{_item_name(step)}]"
+    return f"[{step}]" if "." in step else f".{step}"
+
+
+def _item_name(item: ListItem) -> str:
+    return ":".join(value for _, value in item.identity)
+
+
+def format_value(value: Any) -> str:
+    """Format the value of a field in one line, as in YAML, and cut a long value."""
+    text = format_whole_value(value)
+    return text if len(text) <= _LONGEST_VALUE else f"{text[:_LONGEST_VALUE]}…"
+
+
+def format_whole_value(value: Any) -> str:
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{name}: {format_whole_value(part)}" for name, part in value.items()) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(format_whole_value, value))}]"
+    if isinstance(value, str):
+        return " ".join(value.splitlines()) or '""'
+    return str(value).lower()
