@@ -108,6 +108,15 @@ class Branch(EventLog):
         )
         return self._concat_events(older, own, limit, newest_first=newest_first)
 
+    def events_with_their_subject(
+        self, names: Sequence[str], *, after: int = 0, until: int
+    ) -> Iterator[tuple[str, StoredEvent]]:
+        common = self._clamp_to_branch_point(until)
+        yield from self.trunk.events_with_their_subject(names, after=after, until=common)
+        for name in names:
+            positions = self._positions.get(self._ids.get(name, 0), [])
+            yield from ((name, self._event_at(each)) for each in positions if after < each <= until)
+
     def events_of_type(
         self,
         type: str,  # noqa: A002 — the word of the envelope

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 ATTEMPT: Final = "GroupAttempted"
 PLACEMENT: Final = "PodPlaced"
+NODE_EVENTS: Final = ("NodeAdded", "NodeUpdated", "NodeDeleted")
 """The event types with an index."""
 
 PAGE: Final = 1000
@@ -230,14 +231,14 @@ class EventLog:
         yield from self._read_matching_events({"subject": subject}, after, until, limit, newest_first)
 
     def events_with_their_subject(
-        self, names: Sequence[str], *, until: int
+        self, names: Sequence[str], *, after: int = 0, until: int
     ) -> Iterator[tuple[str, StoredEvent]]:
         """Yield (subject, event) for every event about the named objects, using batched queries.
 
         The events of one subject are in order.
         """
         for first in range(0, len(names), PAGE):
-            about = self._subjects_by_position(names[first : first + PAGE], until)
+            about = self._subjects_by_position(names[first : first + PAGE], after, until)
             positions = sorted(about)
             for start in range(0, len(positions), PAGE):
                 for event in self.events_at_positions(positions[start : start + PAGE]):
@@ -274,7 +275,7 @@ class EventLog:
     ) -> Iterator[StoredEvent]:
         """The events of `type`; the other arguments are as for `history`.
 
-        There is an index for `GroupAttempted` and `PodPlaced`. For any other type, the whole range is read.
+        `ATTEMPT`, `PLACEMENT` and `NODE_EVENTS` have an index. For any other type, the whole range is read.
         """
         yield from self._read_matching_events({"type": type}, after, until, limit, newest_first)
 
@@ -476,14 +477,14 @@ class EventLog:
             [] if after >= until else self._reader.events_between(connection, after, min(until, after + PAGE))
         )
 
-    def _subjects_by_position(self, names: Sequence[str], until: int) -> dict[int, list[str]]:
+    def _subjects_by_position(self, names: Sequence[str], after: int, until: int) -> dict[int, list[str]]:
         about: dict[int, list[str]] = {}
         with self._read_transaction() as connection:
             ids = self.store.backend.object_ids_by_subject(
                 connection, self._reader.stream_id(connection), names
             )
             named = {object_id: name for name, object_id in ids.items()}
-            for position, object_id in self._reader.positions_and_object_ids(connection, named, until):
+            for position, object_id in self._reader.positions_and_object_ids(connection, named, after, until):
                 about.setdefault(position, []).append(named[object_id])
         return about
 

@@ -57,6 +57,7 @@ _ANY: Final = _page_queries(_EVENTS, events.c.position)
 _OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
     subjects.c.stream_id == bindparam("stream_id"),
     subjects.c.object_id.in_(bindparam("ids", expanding=True)),
+    subjects.c.position > bindparam("after"),
     subjects.c.position <= bindparam("until"),
 )
 _BOUNDS = (
@@ -142,10 +143,10 @@ class StreamReader:
         return _fetch_events(connection, query.backward if newest_first else query.forward, **what, **bounds)
 
     def positions_and_object_ids(
-        self, connection: Connection, ids: Iterable[int], until: int
+        self, connection: Connection, ids: Iterable[int], after: int, until: int
     ) -> list[tuple[int, int]]:
-        """Return (position, object id) for each event about the given objects, up to a position."""
-        asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "until": until}
+        """Return (position, object id) for each event about the given objects in a range of positions."""
+        asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "after": after, "until": until}
         return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
 
     def search_object_keys(

@@ -60,10 +60,11 @@ events = Table(
     Column("line", LargeBinary, nullable=False),  # see store.retention.stored_lines
     Column("hash", LargeBinary, nullable=False),
 )
-# Their migrations limit them to `ATTEMPT` and `PLACEMENT` of log.py. `postgresql_where` here would import
-# PostgreSQL's dialect, a tenth of the time that a command takes on SQLite.
+# Their migrations limit them to `ATTEMPT`, `PLACEMENT` and `NODE_EVENTS` of log.py. `postgresql_where` here
+# would import PostgreSQL's dialect, a tenth of the time that a command takes on SQLite.
 Index("ix_events_attempts", events.c.stream_id, events.c.position)
 Index("ix_events_placements", events.c.stream_id, events.c.position)
+Index("ix_events_nodes", events.c.stream_id, events.c.type, events.c.position)
 
 objects = Table(
     "objects",

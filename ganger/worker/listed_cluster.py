@@ -84,9 +84,9 @@ class UnwrittenLog(EventLog):
         ]
 
     def events_with_their_subject(
-        self, names: Sequence[str], *, until: int
+        self, names: Sequence[str], *, after: int = 0, until: int
     ) -> Iterator[tuple[str, StoredEvent]]:
-        return ((name, event) for name in names for event in self.history(name, until=until))
+        return ((name, event) for name in names for event in self.history(name, after=after, until=until))
 
     def search_object_keys(
         self, kind: str, part: str, *, page: int, newest_first: bool = False

@@ -18,7 +18,7 @@ from sqlalchemy import create_engine, inspect
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.errors import StoreLocked
 from ganger.store.location import parse_location
-from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
+from ganger.store.log import ATTEMPT, NODE_EVENTS, PLACEMENT, EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import VERSION_TABLE, metadata
 from support.commands.forking import python
@@ -40,11 +40,15 @@ def test_migrated_schema_matches_the_sqlalchemy_metadata(store: Store) -> None:
         assert compare_metadata(context, metadata) == []
 
 
-def test_attempt_and_placement_indexes_have_a_where_clause_on_type(store: Store) -> None:
-    attempts, placements = sorted(
+def test_event_indexes_have_a_where_clause_on_type(store: Store) -> None:
+    attempts, nodes, placements = sorted(
         inspect(store.engine).get_indexes("events"), key=lambda each: str(each["name"])
     )
-    for index, indexed in ((attempts, ATTEMPT), (placements, PLACEMENT)):
+    for index, indexed in (
+        (attempts, ATTEMPT),
+        (placements, PLACEMENT),
+        *((nodes, each) for each in NODE_EVENTS),
+    ):
         condition = index["dialect_options"][f"{store.engine.dialect.name}_where"]
         assert f"type = '{indexed}'" in str(condition)
 

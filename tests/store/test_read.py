@@ -169,6 +169,7 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
             lambda log: log.events_of_type(ATTEMPT, newest_first=True), "ix_events_attempts", id="attempts"
         ),
         pytest.param(lambda log: log.events_of_type(PLACEMENT), "ix_events_placements", id="placements"),
+        pytest.param(lambda log: log.events_of_type("NodeUpdated"), "ix_events_nodes", id="nodes"),
         pytest.param(lambda log: log.read(3), "events", id="read"),
     ],
 )
@@ -176,7 +177,9 @@ def test_log_queries_use_an_index_without_scan_or_sort(
     sqlite_store: Store, look: Callable[[EventLog], object], index: str, warm: bool
 ) -> None:
     log = EventLog(sqlite_store, "default")
-    log.append([*drafts(20), draft("p7", kind=ATTEMPT), draft(kind=PLACEMENT)], at=1)
+    log.append(
+        [*drafts(20), draft("p7", kind=ATTEMPT), draft(kind=PLACEMENT), draft(kind="NodeUpdated")], at=1
+    )
     if warm:
         list(look(log))  # type: ignore[call-overload]
     statements: list[tuple[str, object]] = []

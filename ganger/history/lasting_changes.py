@@ -1,0 +1,278 @@
+"""The changes of a cluster in the last seven days that are still in effect: the candidates for blame.
+
+A change that was taken back is left out. Taking it back is a change too: a node that joined without a
+label, got it, and lost it, has lost it.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from itertools import chain
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.admission.configuration.write import dump_configuration
+from ganger.domain.describing.field_changes import changed_fields
+from ganger.domain.describing.writers import writer_of
+from ganger.domain.findings.changes import (
+    SCHEDULER_CONFIGURATION,
+    Action,
+    Blame,
+    Change,
+    FieldChange,
+    FieldPath,
+    ListItem,
+)
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube import kinds
+from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import Event, SchedulerConfigured
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import COMPOSITE, POD_GROUP
+from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE, KAI_QUEUE, KAI_TOPOLOGY, VOLCANO_QUEUE
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS, KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.read_kinds.policies import (
+    LIMIT_RANGE,
+    RESOURCE_QUOTA,
+    RUNTIME_CLASS,
+    SERVICE_ACCOUNT,
+)
+from ganger.history.gaps import gaps_between
+from ganger.history.recent_versions import RecentVersions, Version, is_dump
+from ganger.store.log import PAGE
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import first_state
+
+_STORED_KINDS: Final = (
+    kinds.NAMESPACE,
+    kinds.PRIORITY_CLASS,
+    kinds.STORAGE_CLASS,
+    kinds.DEVICE_CLASS,
+    kinds.RESOURCE_SLICE,
+    kinds.DEVICE_TAINT_RULE,
+    kinds.RESOURCE_CLAIM_TEMPLATE,
+)
+_READ_KINDS: Final = (
+    RESOURCE_QUOTA,
+    LIMIT_RANGE,
+    RUNTIME_CLASS,
+    SERVICE_ACCOUNT,
+    VOLCANO_QUEUE,
+    HYPER_NODE,
+    KAI_QUEUE,
+    KAI_TOPOLOGY,
+    NODE_POOL,
+    *(each for each in KUEUE_KINDS if each is not KUEUE_WORKLOAD),
+)
+_KINDS: Final = {each.name: each for each in _STORED_KINDS} | {each.name: each.kind for each in _READ_KINDS}
+"""The kinds whose changes last, besides nodes and gangs, by their names in the log."""
+
+_RESOURCES: Final = frozenset(each.resource for each in (kinds.NODE, kinds.POD, *_KINDS.values()))
+_RESTRICTING_KINDS: Final = (RESOURCE_QUOTA.name, kinds.DEVICE_TAINT_RULE.name)
+_GANG: Final = ("spec", "schedulingPolicy", "gang")
+_CORDON: Final = ("spec", "unschedulable")
+_TAINTS: Final = ("spec", "taints")
+_CONDITION_OF_TAINT: Final = {
+    **dict.fromkeys(NOT_READY_TAINTS, "Ready"),
+    "node.kubernetes.io/disk-pressure": "DiskPressure",
+    "node.kubernetes.io/memory-pressure": "MemoryPressure",
+    "node.kubernetes.io/network-unavailable": "NetworkUnavailable",
+    "node.kubernetes.io/pid-pressure": "PIDPressure",
+}
+
+
+def read_lasting_changes(
+    cluster: Cluster, state: State, now: int, stop: Callable[[], None], namespace: str | None = None
+) -> Blame:
+    """Return the lasting changes up to `state`, the oldest first, and what the log lacks of that week.
+
+    With a `namespace`, the objects inside other namespaces are not read. `stop` is called for each event,
+    and raises an error to end the reading.
+    """
+    if is_dump(state):
+        return Blame()
+    week = RecentVersions(cluster.log, state, now, stop)
+    prefix = "" if namespace is None else f"{namespace}/"
+    versions = chain(
+        week.of_nodes(), _object_versions(week, prefix), _gang_versions(week, prefix), _configurations(week)
+    )
+    objects: dict[tuple[str, str], _ObjectChanges] = defaultdict(lambda: _ObjectChanges(week))
+    for version in versions:
+        stop()
+        objects[version.kind, version.key].add(version)
+    changes = (change for each in objects.values() for change in each.lasting() if _can_stop_a_job(change))
+    return Blame(tuple(sorted(changes, key=lambda change: change.position)), tuple(_limits(week, now)))
+
+
+def _object_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
+    for name, kind in _KINDS.items():
+        wanted = prefix if kind.namespaced else ""
+        logged = week.log.search_object_keys(kind.name, wanted, page=PAGE)
+        keys = chain(logged, week.state.other_objects.get(name, ()))  # the search misses those of a fork
+        yield from week.of_objects(name, (key for key in keys if key.startswith(wanted)))
+
+
+def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
+    """Yield the versions of the live groups that were updated, without earlier groups of their names."""
+    for kind, groups in ((POD_GROUP, week.state.groups), (COMPOSITE, week.state.composites)):
+        updated = (key for key, group in groups.items() if group.manifest > max(group.arrival, week.after))
+        for version in week.of_objects(kind, (key for key in updated if key.startswith(prefix))):
+            if version.event.position >= groups[version.key].arrival:
+                yield version
+
+
+def _configurations(week: RecentVersions) -> Iterator[Version]:
+    """Yield the scheduler's configurations. Only a simulated cluster has one before the first is logged."""
+    logged = week.log.history("Scheduler", until=week.state.position)
+    events = [EVENT_READER.decode_event(each.type, each.line) for each in logged]
+    if events and events[0].position > 1 and week.state.observed is None:
+        events.insert(0, Event(0, 0, SchedulerConfigured()))
+    if events and week.log.position_before_start():
+        start = first_state(week.log)
+        events = [Event(0, 0, start.config), *(each for each in events if each.position > start.position)]
+    for event in events:
+        assert isinstance(event.payload, SchedulerConfigured)
+        yield Version(SCHEDULER_CONFIGURATION, "", event, dump_configuration(event.payload))
+
+
+class _ObjectChanges:
+    """Collects the changes of one name from its versions. A new object of that name counts as an update."""
+
+    def __init__(self, week: RecentVersions) -> None:
+        self._week = week
+        self._manifest: Manifest | None = None
+        self._creation: Change | None = None
+        self._deletion: Change | None = None
+        self._updates: list[Change] = []
+
+    def add(self, version: Version) -> None:
+        if version.event.position <= self._week.after:
+            self._manifest = version.manifest
+            return
+        if version.manifest is None:
+            self._deletion = _change(Action.DELETED, version)
+            return
+        if self._manifest is not None:
+            for field in changed_fields(version.kind, self._manifest, version.manifest):
+                self._drop_taken_back(field)
+                self._updates.append(_change(Action.UPDATED, version, field))
+        elif version.kind != SCHEDULER_CONFIGURATION and self._week.is_creation(
+            version.event, version.manifest
+        ):
+            self._creation = _change(Action.CREATED, version)
+        self._manifest = version.manifest
+        self._deletion = None
+
+    def lasting(self) -> list[Change]:
+        updates = _join_consequences(self._updates)
+        whole = self._deletion or self._creation
+        if whole is None or self._manifest is None:
+            return updates
+        if whole is self._deletion and whole.kind in _RESTRICTING_KINDS:
+            return []
+        return [*updates, replace(whole, manifest=self._manifest)]
+
+    def _drop_taken_back(self, field: FieldChange) -> None:
+        """Drop the changes of a field and of its parts since it had the value to which it now returns."""
+        for index, update in enumerate(self._updates):
+            earlier = update.fields[0]
+            if earlier.path == field.path and earlier.before == field.after:
+                self._updates[index:] = [
+                    each for each in self._updates[index:] if not _is_within(each, field.path)
+                ]
+                return
+
+
+def _change(action: Action, version: Version, field: FieldChange | None = None) -> Change:
+    return Change(
+        action=action,
+        kind=version.kind,
+        ref=Ref.parse(f"{version.kind.partition('.')[0]}/{version.key}"),
+        position=version.event.position,
+        at=version.event.at,
+        writer=writer_of(version.event, field),
+        fields=() if field is None else (field,),
+    )
+
+
+def _is_within(change: Change, path: FieldPath) -> bool:
+    return bool(change.fields) and change.fields[0].path[: len(path)] == path
+
+
+def _join_consequences(updates: list[Change]) -> list[Change]:
+    """Move each field that follows from another into the last change of that one before it.
+
+    A new taint can also be older than its cause, if a node was cordoned again before the taint was removed.
+    A taint without a cause stays a change of its own. A capacity alone has no effect.
+    """
+    joined = [each for each in updates if _cause_of(each.fields[0].path) is None]
+    lone_taints = []
+    for update in updates:
+        cause = _cause_of(update.fields[0].path)
+        if cause is None:
+            continue
+        causes = [index for index, each in enumerate(joined) if _is_within(each, cause)]
+        earlier = [index for index in causes if joined[index].position <= update.position]
+        if earlier or (causes and update.fields[0].after is not None):
+            index = earlier[-1] if earlier else causes[0]
+            joined[index] = _with_field(joined[index], update.fields[0])
+        elif _is_within(update, _TAINTS):
+            lone_taints.append(update)
+    return joined + lone_taints
+
+
+def _cause_of(path: FieldPath) -> FieldPath | None:
+    """Return the field of a node from which Kubernetes derives the field at `path`, if there is one."""
+    match path:
+        case ("status", "capacity", resource):
+            return "status", "allocatable", resource
+        case ("spec", "taints", ListItem() as taint, *_):
+            key = dict(taint.identity).get("key")
+            if key in _CONDITION_OF_TAINT:
+                return "status", "conditions", ListItem((("type", _CONDITION_OF_TAINT[key]),))
+            return _CORDON if key == CORDON_KEY else None
+        case _:
+            return None
+
+
+def _with_field(change: Change, field: FieldChange) -> Change:
+    """Add a field to a change. Fields do not overlap, so that they can be undone in any order."""
+    fields = {each.path: each for each in change.fields}
+    if field.path[:-1] not in fields:
+        fields[field.path] = replace(fields.get(field.path, field), after=field.after)
+    return replace(change, fields=tuple(fields.values()))
+
+
+def _can_stop_a_job(change: Change) -> bool:
+    """Return False for a cordon or a taint that was lifted, and for all of a group but its minimum."""
+    if change.kind in (POD_GROUP, COMPOSITE):
+        return _is_within(change, _GANG)
+    if change.kind == kinds.NODE.name and change.fields:
+        field = change.fields[0]
+        if field.path == _CORDON or field.path[:-1] == _TAINTS:
+            return bool(field.after)
+    return True
+
+
+def _limits(week: RecentVersions, now: int) -> Iterator[str]:
+    """Yield a clause for a prune, and one for the gaps in which changes were lost or are still unknown."""
+    if week.begins > week.since and week.log.position_before_start():
+        yield f"the log has no events before {rfc3339(week.begins)}"
+    # Every recording ends in a gap, so the last second is left out.
+    gaps = [
+        gap
+        for _, gap in gaps_between(week.log, week.begins, now - SECOND)
+        if (gap.lost or gap.until is None or gap.until > now)
+        and gap.cause not in ("listing", "notServed")
+        and _RESOURCES.intersection(gap.kinds)
+    ]
+    if gaps:
+        last = gaps[-1]
+        count = "a gap" if len(gaps) == 1 else f"{len(gaps)} gaps, the last"
+        since = rfc3339(last.since)
+        period = f"since {since}" if last.until is None else f"from {since} to {rfc3339(last.until)}"
+        yield f"the record has {count} {period}"

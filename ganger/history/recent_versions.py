@@ -1,0 +1,119 @@
+"""Reads the versions that objects had in the last seven days, by the indexes of the log."""
+
+import heapq
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Added, Deleted, Event, ObjectGone, ObjectObserved, Updated, kind_of
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.store.chain import StoredEvent
+from ganger.store.log import NODE_EVENTS, EventLog
+
+WEEK_US: Final = 7 * 24 * 3600 * SECOND
+
+
+class Version(NamedTuple):
+    """An object as `event` left it. `manifest` is None if the event deleted it."""
+
+    kind: str
+    key: str
+    event: Event
+    manifest: Manifest | None
+
+
+def is_dump(state: State) -> bool:
+    """Return True if the log only lists the objects of one moment."""
+    return state.observed is not None and state.observed.source == "objects"
+
+
+class RecentVersions:
+    """The week of a log before `now`: the events after the position `after`, up to that of `state`.
+
+    `since` is the time at which the week begins, and `begins` that from which the log covers it. `stop` is
+    called for each event, and raises an error to end the reading.
+    """
+
+    def __init__(self, log: EventLog, state: State, now: int, stop: Callable[[], None]) -> None:
+        self.log = log
+        self.state = state
+        self.stop = stop
+        self.since = now - WEEK_US
+        self.after = min(log.position_at(self.since), state.position)
+        start = log.head_before_start()
+        first_events = [] if start.position else log.events_at_positions([1])
+        self.begins = max(self.since, first_events[0].at if first_events else start.at)
+
+    def is_new(self, position: int, created_us: int) -> bool:
+        """Return True if an object that the log first has at `position` was created in the week.
+
+        A recording also adds the objects that were there before it began.
+        """
+        return position > self.after and (self.state.observed is None or created_us > self.begins)
+
+    def is_creation(self, event: Event, manifest: Manifest) -> bool:
+        """Return `is_new` for the first version of an object."""
+        created_us = parse_time_or(manifest["metadata"].get("creationTimestamp"), event.at)
+        return self.is_new(event.position, created_us)
+
+    def of_objects(self, kind: str, keys: Iterable[str]) -> Iterator[Version]:
+        """Yield the versions of each object that has one in the week, in order, after its last older one."""
+        key_by_subject = {f"{kind.partition('.')[0]}/{key}": key for key in keys}
+        events = self.log.events_with_their_subject(
+            sorted(key_by_subject), after=self.after, until=self.state.position
+        )
+        seen: set[str] = set()
+        for subject, stored in events:
+            version = self._decode(stored)
+            if version is None or (version.kind, version.key) != (kind, key_by_subject[subject]):
+                continue
+            if self.after and subject not in seen and not isinstance(version.event.payload, Added):
+                yield from self._first_of_each(kind, {version.key}, self._older_events(subject))
+            seen.add(subject)
+            yield version
+
+    def of_nodes(self) -> Iterator[Version]:
+        """Yield the same as `of_objects` for all nodes, without reading the events of their Pods."""
+        by_type = self.log.events_of_type
+        recent = (by_type(each, after=self.after, until=self.state.position) for each in NODE_EVENTS)
+        versions = list(filter(None, map(self._decode, heapq.merge(*recent))))
+        first_payloads = {each.key: each.event.payload for each in reversed(versions)}
+        if old_nodes := {key for key, payload in first_payloads.items() if not isinstance(payload, Added)}:
+            older = (by_type(each, until=self.after, newest_first=True) for each in NODE_EVENTS)
+            yield from self._first_of_each("Node", old_nodes, heapq.merge(*older, reverse=True))
+        yield from versions
+
+    def _older_events(self, subject: str) -> Iterator[StoredEvent]:
+        """Yield the events before the week, the newest first. It is usually enough, so it is read alone."""
+        for newest in self.log.history(subject, until=self.after, limit=1, newest_first=True):
+            yield newest
+            yield from self.log.history(subject, until=newest.position - 1, newest_first=True)
+
+    def _first_of_each(self, kind: str, keys: set[str], events: Iterable[StoredEvent]) -> Iterator[Version]:
+        missing = set(keys)
+        for version in filter(None, map(self._decode, events)):
+            if version.kind == kind and version.key in missing:
+                yield version
+                missing.remove(version.key)
+                if not missing:
+                    return
+
+    def _decode(self, stored: StoredEvent) -> Version | None:
+        self.stop()
+        event = EVENT_READER.decode_event(stored.type, stored.line)
+        match payload := event.payload:
+            case Added(object=body) | Updated(object=msgspec.Raw() as body):
+                return Version(kind_of(payload), payload.key, event, msgspec.json.decode(body))
+            case Deleted():
+                return Version(kind_of(payload), payload.key, event, None)
+            case ObjectObserved():
+                return Version(payload.kind, payload.key, event, msgspec.json.decode(payload.object))
+            case ObjectGone():
+                return Version(payload.kind, payload.key, event, None)
+            case _:
+                return None
