@@ -15,9 +15,9 @@ from ganger.domain.kube.quantities import parse_quantity
 INDEX: Final = "#"
 """The name in the identity of an item that only its place in the list identifies."""
 
-_ITEM_KEYS: Final = (("name",), ("schedulerName",), ("key", "effect"), ("type",))
+_ITEM_KEYS: Final = (("name",), ("groupName",), ("schedulerName",), ("key", "effect"), ("type",))
 """The fields by which Kubernetes tells the items of a list apart."""
-_INDEXED_LISTS: Final = frozenset({"resourceGroups"})
+_INDEXED_LISTS: Final = frozenset({"components", "resourceGroups"})
 _UNORDERED_LISTS: Final = frozenset({"conditions", "nodeTaints", "schedulingGates", "taints", "tolerations"})
 
 _AMOUNT_MAPS: Final = frozenset(

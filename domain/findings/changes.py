@@ -55,7 +55,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     manifest: Manifest | None = None
     """The object that was created or deleted."""
     pods: tuple[str, ...] = ()
-    """The keys of the Pods by which a service grew."""
+    """The keys of the Pods by which a service grew, or of the bare Pods that differ from their last run."""
     pods_before: int = 0
     """How many Pods that service had before."""
     last_run: Ref | None = None

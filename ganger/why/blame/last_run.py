@@ -1,0 +1,309 @@
+"""How a job differs from its last run that started, and how to give it the old values on a copy.
+
+A run is a version of a job of the same name, a Job of the same CronJob, or the Pods of a PodGroup of the same
+name. The old values are tried by submitting the job again, as its user would.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from msgspec import structs
+
+from ganger.advising.scheduler_verdicts import is_declared_by_labels
+from ganger.domain.describing.field_changes import undo_field, value_at
+from ganger.domain.describing.writers import writer_of
+from ganger.domain.findings.changes import Action, Change, FieldChange
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects
+from ganger.domain.findings.finding import Outlook
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.log.events import Event
+from ganger.domain.state.gating import parse_gang_minimum
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.store.log import MAX_POSITION
+from ganger.why.blame.past_runs import (
+    MAX_EVENTS,
+    JobVersion,
+    PodLife,
+    facts_if_valid,
+    gang_minimums,
+    has_started,
+    last_pods_bound_together,
+    pod_lives,
+    read_job_versions,
+    recent_events,
+)
+from ganger.why.blame.written_fields import is_gang_minimum, written_differences
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.job_edits import has_owner
+from ganger.why.outlook.prospect import findings_left_for_job_alone, prospect_of
+
+MAX_RUNS: Final = 50
+"""The most runs of which ganger finds out whether they started."""
+
+_EVENTS_PER_POD: Final = 20
+_CRON_JOB: Final = CronJobReader.declared
+_JOB_TEMPLATE: Final = ("spec", "jobTemplate")
+_MIN_COUNT: Final = ("spec", "schedulingPolicy", "gang", "minCount")
+
+
+def changes_since_last_run(case: Case) -> list[Change]:
+    """Return what the user wrote differently than in the job's last run that started, the oldest first."""
+    case = _case_of_whole_job(case)
+    changes = list(_changes_of_job(case))
+    if changes and _is_helped_by_resubmission_alone(case):
+        changes = [each for each in changes if is_gang_minimum(each.fields[0])]
+    for group in case.job.groups:
+        if group.kind == POD_GROUP.name and not (case.job.parts and _follows_job(case, group)):
+            changes += _changes_of_gang(case, group)
+    if case.ref.kind == POD.name:
+        last = last_pods_bound_together(pod_lives(recent_events(case, case.ref.subject)), 1)
+        changes += _changes_of_bare_pods(case, last)
+    return sorted(changes, key=lambda change: change.position)
+
+
+def _case_of_whole_job(case: Case) -> Case:
+    """Return the Case of the job to which a Pod or group belongs."""
+    if case.ref.kind not in SCHEDULED_KINDS or case.record is None:
+        return case
+    job = case.job.parts[0].ref if case.job.parts else case.job_of(case.record)
+    return case if job == case.ref else replace(case, ref=job, original=case.for_other_job(job).original)
+
+
+def _is_helped_by_resubmission_alone(case: Case) -> bool:
+    """Return whether any old value would pass its trial, as when a webhook has added the cause to the Pods."""
+    again = replace(case, level=0).after_edits(list(_deletions_of_children(case)))
+    if again is None:
+        return False
+    left = [each for each in findings_left_for_job_alone(again, ()) if each.needs_change]
+    return not left or prospect_of(again, left).outlook is Outlook.WAITING
+
+
+def _follows_job(case: Case, group: Group) -> bool:
+    """Return whether a group is made from its job, and not by the user."""
+    return has_owner(case, group) or is_declared_by_labels(case.trial(), group)
+
+
+def _change_at(event: Event, kind: str, ref: Ref, fields: tuple[FieldChange, ...], last_run: Ref) -> Change:
+    return Change(
+        action=Action.RESUBMITTED,
+        kind=kind,
+        ref=ref,
+        position=event.position,
+        at=event.at,
+        writer=writer_of(event, fields[0]),
+        fields=fields,
+        last_run=last_run,
+    )
+
+
+# Jobs with a controller
+
+
+def _changes_of_job(case: Case) -> Iterator[Change]:
+    run = _present_run(case)
+    if run is None or run.reader is None:
+        return
+    kind = run.reader.declared.name
+    cron_job = _cron_job_of(run)
+    versions = read_job_versions(case, cron_job or run.ref, run.reader)
+    while versions and versions[-1].uid != run.uid:
+        versions.pop()
+    versions = versions[-MAX_RUNS:]
+    if not any(written_differences(kind, each.manifest, versions[-1].manifest) for each in versions[:-1]):
+        return
+    last = next((each for each in reversed(versions) if has_started(case, run.reader, each)), None)
+    if last is None:
+        return
+    templates = [] if cron_job is None else read_job_versions(case, cron_job, READER_OF[_CRON_JOB.name])
+    for fields in written_differences(kind, last.manifest, versions[-1].manifest):
+        of_template = tuple(structs.replace(each, path=(*_JOB_TEMPLATE, *each.path)) for each in fields)
+        if cron_job is not None and (edit := _event_that_set(of_template[0], templates)) is not None:
+            yield _change_at(edit, _CRON_JOB.name, cron_job, of_template, last.ref)
+        else:
+            edit = _event_that_set(fields[0], versions) or versions[-1].event
+            yield _change_at(edit, kind, run.ref, fields, last.ref)
+
+
+def _present_run(case: Case) -> JobPart | None:
+    """Return the job's top object, or the newest Job of a CronJob; None if that was not read."""
+    parts = case.job.parts[:1]
+    if parts and parts[0].declared is _CRON_JOB:
+        parts = case.job.parts[1:]
+    return max((each for each in parts if each.facts), key=lambda each: each.ref.name, default=None)
+
+
+def _cron_job_of(run: JobPart) -> Ref | None:
+    if run.declared is not BatchJobReader.declared or run.manifest is None:
+        return None
+    owners = run.manifest["metadata"].get("ownerReferences") or ()
+    names = (each["name"] for each in owners if each.get("kind") == _CRON_JOB.kind.name)
+    return next((Ref(_CRON_JOB.kind.name, run.ref.namespace, name) for name in names), None)
+
+
+def _event_that_set(field: FieldChange, versions: Sequence[JobVersion]) -> Event | None:
+    """Return the event since which a field has its new value; None if it always had it, or has lost it."""
+    event = None
+    for version in reversed(versions):
+        if value_at(version.manifest, field.path) != field.after:
+            return event
+        event = version.event
+    return None
+
+
+# PodGroups and Pods that a user has created
+
+
+def _changes_of_gang(case: Case, group: Group) -> Iterator[Change]:
+    events = recent_events(case, group.subject, MAX_EVENTS + _EVENTS_PER_POD * len(case.job.pods))
+    lives = pod_lives(events)
+    end = MAX_POSITION
+    for position, _, minimum in list(gang_minimums(events))[::-1][:MAX_RUNS]:
+        last = last_pods_bound_together([each for each in lives if each.bound < end], minimum)
+        if any(each.bound > position for each in last):
+            break
+        end = position
+    else:
+        return
+    if not case.job.parts:
+        yield from _changes_of_bare_pods(case, last)
+    if position >= group.arrival:
+        return  # an edit of a group is among the changes of the cluster
+    ref = Ref.parse(group.subject)
+    manifests = case.manifests_at([position, group.arrival, group.manifest])
+    for fields in written_differences(group.kind, manifests[position], manifests[group.arrival]):
+        lasts = value_at(manifests[group.manifest], fields[0].path) == fields[0].after
+        if lasts and (fields[0].path == _MIN_COUNT or not group.foreign):
+            yield _change_at(case.cluster.event(group.arrival), group.kind, ref, fields, ref)
+
+
+def _changes_of_bare_pods(case: Case, last: Sequence[PodLife]) -> Iterator[Change]:
+    """Compare each waiting Pod with the earlier Pod of its name, or else with the most similar Pod."""
+    running = {pod.arrival for pod in case.job.bound}
+    if not last or any(each.created in running for each in last):
+        return
+    waiting = sorted(case.job.pending, key=lambda pod: pod.arrival)
+    manifests = case.manifests_at([*(each.created for each in last), *(pod.manifest for pod in waiting)])
+    earlier = {each.key: _spec_without_node(manifests[each.created]) for each in last}
+    distinct = list({repr(each): each for each in earlier.values()}.values())
+    found: dict[str, tuple[tuple[FieldChange, ...], list[Pod]]] = {}
+    for pod in waiting:
+        present = _spec_without_node(manifests[pod.manifest])
+        candidates = [earlier[pod.key]] if pod.key in earlier else distinct[:MAX_RUNS]
+        for fields in min((written_differences(POD.name, each, present) for each in candidates), key=len):
+            _, pods = found.setdefault(repr(fields), (fields, []))
+            pods.append(pod)
+    for fields, pods in found.values():
+        change = _change_at(case.cluster.event(pods[0].manifest), POD.name, case.ref, fields, case.ref)
+        yield structs.replace(change, pods=tuple(pod.key for pod in pods))
+
+
+def _spec_without_node(pod: Mapping[str, Any]) -> Manifest:
+    return {"spec": {name: value for name, value in pod["spec"].items() if name != "nodeName"}}
+
+
+# Undoing
+
+
+def undo_job_changes(later: Case, changes: Sequence[Change]) -> Case | None:
+    """Return the whole job's Case on a copy on which the fields of `changes` have their old values.
+
+    None if the cluster refuses them, or if the job would become too small for the PodGroup of its user.
+    """
+    if not changes:
+        return later
+    later = _case_of_whole_job(later)
+    undone = later.after_edits(job_undo_edits(later, changes))
+    if undone is None or undone.job.wanted is None or later.job.wanted is None:
+        return undone
+    groups = (undone.state.groups.get(each.key) for each in later.job.groups if not _follows_job(later, each))
+    is_too_small = any(undone.job.wanted < each.min_count <= later.job.wanted for each in groups if each)
+    return None if is_too_small else undone
+
+
+def job_undo_edits(case: Case, changes: Sequence[Change]) -> tuple[Edit, ...]:
+    """Return the edits that submit the job again with the old values of `changes`."""
+    case = _case_of_whole_job(case)
+    edits: list[Edit] = []
+    of_job: list[FieldChange] = []
+    for change in changes:
+        rewrite = partial(_undo_fields, change.fields)
+        if change.kind == POD.name:
+            edits.append(RecreateObjects(change.pods, (), rewrite))
+        elif change.kind == POD_GROUP.name and change.fields[0].path == _MIN_COUNT:
+            edits.append(ChangeObject(change.kind, change.ref.key, rewrite))
+        elif change.kind == POD_GROUP.name:  # its other fields are immutable
+            edits.append(RecreateObjects((), ((change.kind, change.ref.key),), rewrite))
+        elif change.kind == _CRON_JOB.name:
+            of_job += (structs.replace(each, path=each.path[len(_JOB_TEMPLATE) :]) for each in change.fields)
+        else:
+            of_job += change.fields
+    if of_job:
+        edits += _edits_of_job(case, of_job)
+    return tuple(edits)
+
+
+def _edits_of_job(case: Case, fields: Sequence[FieldChange]) -> Iterator[Edit]:
+    run = _present_run(case)
+    if run is None or run.declared is None:
+        return
+    of_gang = _edit_of_minimum(case, run, fields)
+    if of_gang is not None:
+        yield of_gang
+    if of_gang is not None and all(map(is_gang_minimum, fields)):
+        # The Pods stay, since nothing else ties a gang by labels to its job.
+        fields = [each for each in fields if "labels" not in each.path]
+    else:
+        yield from _deletions_of_children(case)
+    yield ChangeObject(run.declared.name, run.ref.key, partial(_undo_fields, fields))
+    top = case.job.parts[0]
+    if top.declared is _CRON_JOB and top.facts is not None:  # its missing Pods come from its own template
+        of_template = [structs.replace(each, path=(*_JOB_TEMPLATE, *each.path)) for each in fields]
+        yield ChangeObject(_CRON_JOB.name, case.ref.key, partial(_undo_fields, of_template))
+
+
+def _edit_of_minimum(case: Case, run: JobPart, fields: Sequence[FieldChange]) -> Edit | None:
+    """Return the edit by which the job's only gang follows the old minimum or size; None if it stays."""
+    groups = [each for each in case.job.groups if each.kind == POD_GROUP.name and each.policy == "gang"]
+    if len(groups) != 1 or run.reader is None or not _follows_job(case, groups[0]):
+        return None
+    manifest = deepcopy(dict(run.manifest or {}))
+    _undo_fields(fields, manifest)
+    if (facts := facts_if_valid(run.reader, manifest)) is None:
+        return None
+    stated = (parse_gang_minimum(str(each.before)) for each in fields if is_gang_minimum(each))
+    minimum = facts.minimum or next(stated, None) or _size_of(facts)
+    is_changed = any(map(is_gang_minimum, fields)) or _size_of(facts) != _size_of(run.facts)
+    if not is_changed or not 0 < minimum < groups[0].min_count:
+        return None
+    field = FieldChange(_MIN_COUNT, minimum, groups[0].min_count)
+    return ChangeObject(POD_GROUP.name, groups[0].key, partial(_undo_fields, [field]))
+
+
+def _size_of(facts: JobFacts | None) -> int:
+    return 0 if facts is None else sum(role.number for role in facts.roles)
+
+
+def _deletions_of_children(case: Case) -> Iterator[Edit]:
+    """Yield the deletions of what the job has made. Its Pods go first, so that their groups stay."""
+    run = _present_run(case)
+    if run is None or run.reader is None:
+        return
+    pods = case.job.pending if run.reader.rolls_out else case.job.pods
+    yield from (DeleteObject(POD.name, pod.key) for pod in pods)
+    if run.reader.rolls_out and case.job.bound:
+        return
+    for part in case.job.parts[1:]:
+        if part.ref != run.ref and part.declared is not None and part.manifest is not None:
+            yield DeleteObject(part.declared.name, part.ref.key)
+
+
+def _undo_fields(fields: Sequence[FieldChange], manifest: Manifest) -> None:
+    for field in fields:
+        undo_field(manifest, field)

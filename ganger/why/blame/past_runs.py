@@ -1,0 +1,175 @@
+"""The earlier runs of a job, and whether they started. All comes from the histories of single objects."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from msgspec.json import decode
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.log import events as ev
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.stored_manifests import read_group
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.history.job_subjects import subjects_of_job
+from ganger.history.lives import log_subject_of_job
+from ganger.store.chain import StoredEvent
+from ganger.store.log import MAX_POSITION
+from ganger.why.blame.written_fields import written_differences
+from ganger.why.case.case import Case
+
+MAX_EVENTS: Final = 2_000
+"""The most events that are read of a job's history. A CronJob's history has those of all its Jobs."""
+
+
+@dataclass
+class JobVersion:
+    """A job from the `event` in which its user wrote `manifest`, until the position `end`.
+
+    `latest` is its last manifest, with the status. Pods created after `pods_since` have its templates.
+    """
+
+    ref: Ref
+    uid: str
+    event: ev.Event
+    manifest: Mapping[str, Any]
+    latest: Mapping[str, Any]
+    pods_since: int
+    end: int = MAX_POSITION
+
+
+@dataclass
+class PodLife:
+    """The positions at which a Pod was created, bound and deleted."""
+
+    key: str
+    created: int
+    bound: int = MAX_POSITION
+    deleted: int = MAX_POSITION
+
+
+def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVersion]:
+    """Return the versions of the jobs of one kind in the history of `owner`, the oldest first."""
+    versions: list[JobVersion] = []
+    newest: dict[str, JobVersion] = {}
+    for event in recent_events(case, log_subject_of_job(owner)):
+        seen = event.payload
+        if not isinstance(seen, ev.ObjectObserved) or seen.kind != reader.declared.name:
+            continue
+        manifest = decode(seen.object)
+        ref = Ref.parse(f"{reader.declared.kind.name}/{seen.key}")
+        version = JobVersion(ref, seen.uid, event, manifest, manifest, pods_since=0)
+        if (previous := newest.get(seen.key)) is not None:
+            is_same_object = previous.uid == seen.uid
+            if is_same_object and not _is_edit_by_user(reader, previous.latest, manifest):
+                previous.latest = manifest
+                continue
+            previous.end = event.position
+            keeps_pods = is_same_object and _templates(reader, previous.latest) == _templates(
+                reader, manifest
+            )
+            version.pods_since = previous.pods_since if keeps_pods else event.position
+        newest[seen.key] = version
+        versions.append(version)
+    return versions
+
+
+def recent_events(case: Case, subject: str, limit: int = MAX_EVENTS) -> list[ev.Event]:
+    """Return the last events about `subject` up to the moment of `case`, the oldest first."""
+    until = (case.original or case).state.position
+    return _decode_in_order(case.cluster.log.history(subject, until=until, limit=limit, newest_first=True))
+
+
+def _decode_in_order(events: Iterable[StoredEvent]) -> list[ev.Event]:
+    return [EVENT_READER.decode_event(each.type, each.line) for each in sorted(set(events))]
+
+
+def _is_edit_by_user(reader: JobReader, before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
+    """Return whether a job was edited. Kueue adds its flavor's node selector while it resumes a job."""
+    if not written_differences(reader.declared.name, before, after):
+        return False
+    old = facts_if_valid(reader, before)
+    new = facts_if_valid(reader, after)
+    return old is None or new is None or bool(new.suspended) or not old.suspended
+
+
+def facts_if_valid(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts | None:
+    try:
+        return reader.parse_job(manifest)
+    except ValueError:  # the log has invalid jobs, too
+        return None
+
+
+def _templates(reader: JobReader, manifest: Mapping[str, Any]) -> list[object]:
+    facts = facts_if_valid(reader, manifest)
+    return [] if facts is None else [role.template for role in facts.roles]
+
+
+def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
+    """Return whether this version of a job has succeeded, or has had enough Pods on nodes at once."""
+    last = facts_if_valid(reader, version.latest)
+    facts = facts_if_valid(reader, version.manifest)
+    if facts is None or last is None:
+        return False
+    if last.succeeded is not None:
+        return True
+    key = _events_of_pods_and_groups, version.ref
+    events = case.cached(lambda _: _events_of_pods_and_groups(case, version.ref), key)
+    events = [each for each in events if version.pods_since < each.position < version.end]
+    needed = facts.minimum or sum(role.number for role in facts.roles)
+    gangs = {group: minimum for _, group, minimum in gang_minimums(events) if minimum > 1}
+    if gangs:
+        needed = min(needed, sum(gangs.values()))
+    elif facts.pods_need_each_other is None:
+        needed = min(needed, 1)
+    return bool(needed and last_pods_bound_together(pod_lives(events), needed))
+
+
+def _events_of_pods_and_groups(case: Case, job: Ref) -> list[ev.Event]:
+    subjects = subjects_of_job(case.cluster, job)
+    subjects = [each for each in subjects if Ref.parse(each).kind in (POD.name, POD_GROUP.name)]
+    until = (case.original or case).state.position
+    return _decode_in_order(
+        each for _, each in case.cluster.log.events_with_their_subject(subjects, until=until)
+    )
+
+
+def gang_minimums(events: Iterable[ev.Event]) -> Iterator[tuple[int, str, int]]:
+    """Yield the position, the key and the minimum of each manifest of a PodGroup in `events`."""
+    for event in events:
+        payload = event.payload
+        if isinstance(payload, ev.PodGroupAdded | ev.PodGroupUpdated) and payload.object:
+            group = read_group(payload.object, POD_GROUP.name, arrival=0, created_us=0)
+            yield event.position, payload.key, group.min_count
+
+
+def pod_lives(events: Iterable[ev.Event]) -> list[PodLife]:
+    """Return the lives of the Pods that are created in `events`."""
+    lives: list[PodLife] = []
+    present: dict[str, PodLife] = {}
+    for event in events:
+        match event.payload:
+            case ev.PodAdded(key=key, node=node):
+                present[key] = PodLife(key, event.position, event.position if node else MAX_POSITION)
+                lives.append(present[key])
+            case ev.PodBound(pod=key) | ev.PodPlaced(pod=key) if key in present:
+                present[key].bound = event.position
+            case ev.PodDeleted(key=key) if key in present:
+                present.pop(key).deleted = event.position
+            case _:
+                pass
+    return lives
+
+
+def last_pods_bound_together(lives: Sequence[PodLife], needed: int) -> list[PodLife]:
+    """Return the Pods on nodes at the last binding after which there were `needed`; empty if there is none."""
+    bound = [each for each in lives if each.bound < MAX_POSITION]
+    steps = sorted([*((each.bound, 1) for each in bound), *((each.deleted, -1) for each in bound)])
+    on_nodes = 0
+    last = 0
+    for position, step in steps:
+        on_nodes += step
+        if step > 0 and on_nodes >= needed:
+            last = position
+    return [each for each in bound if each.bound <= last < each.deleted]
