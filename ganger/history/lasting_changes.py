@@ -93,7 +93,7 @@ def read_lasting_changes(
     With a `namespace`, the objects inside other namespaces are not read. `stop` is called for each event,
     and raises an error to end the reading.
     """
-    if is_dump(state):
+    if is_dump(cluster, state):
         return Blame()
     week = RecentVersions(cluster.log, state, now, stop)
     prefix = "" if namespace is None else f"{namespace}/"
@@ -168,13 +168,14 @@ class _ObjectChanges:
         self._deletion = None
 
     def lasting(self) -> list[Change]:
-        updates = _join_consequences(self._updates)
-        whole = self._deletion or self._creation
-        if whole is None or self._manifest is None:
-            return updates
-        if whole is self._deletion and whole.kind in _RESTRICTING_KINDS:
+        """Return the changes. A deleted node keeps its creation, which shows whether it replaced another."""
+        creation, deletion = self._creation, self._deletion
+        if self._manifest is None or (deletion and deletion.kind in _RESTRICTING_KINDS):
             return []
-        return [*updates, replace(whole, manifest=self._manifest)]
+        if deletion and deletion.kind != kinds.NODE.name:
+            creation = None
+        wholes = [replace(each, manifest=self._manifest) for each in (creation, deletion) if each]
+        return wholes + _join_consequences(self._updates)
 
     def _drop_taken_back(self, field: FieldChange) -> None:
         """Drop the changes of a field and of its parts since it had the value to which it now returns."""

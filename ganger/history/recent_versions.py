@@ -14,6 +14,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.store.chain import StoredEvent
 from ganger.store.log import NODE_EVENTS, EventLog
+from ganger.worker.cluster import Cluster
+from ganger.worker.listed_cluster import ListedCluster
 
 WEEK_US: Final = 7 * 24 * 3600 * SECOND
 
@@ -27,9 +29,10 @@ class Version(NamedTuple):
     manifest: Manifest | None
 
 
-def is_dump(state: State) -> bool:
-    """Return True if the log only lists the objects of one moment."""
-    return state.observed is not None and state.observed.source == "objects"
+def is_dump(cluster: Cluster, state: State) -> bool:
+    """Return True if the log only lists the objects of one moment, from a file or an API server."""
+    source = None if state.observed is None else state.observed.source
+    return source == "objects" or (source == "api" and isinstance(cluster, ListedCluster))
 
 
 class RecentVersions:
