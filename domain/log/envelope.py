@@ -6,7 +6,8 @@ event changes all later hashes. The name of the stream is not in the line: a cop
 same hashes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from types import MappingProxyType
 from typing import Any
 
 import msgspec
@@ -30,6 +31,10 @@ class Writers(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     name means that the writer is unknown."""
     object: str = ""
     """Who created or deleted the object."""
+
+
+NO_WRITERS: Mapping[int, Writers] = MappingProxyType({})
+"""The writers of a batch by the index of each event, if no writer is known."""
 
 
 def path_step(name: str) -> str:

@@ -29,7 +29,7 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
-from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.envelope import Writers, canonical_json
 from ganger.domain.log.events import (
     Keep,
     NotUnderstood,
@@ -127,6 +127,8 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     """`object`, if it is a Pod that was decoded already."""
     version: str = ""
     """The API version in which it was listed: the items of a list do not name it."""
+    writers: Writers | None = None
+    """Who made the change, if an audit log shows it."""
 
 
 _MAX_EARLY_EVENTS: Final = 10_000

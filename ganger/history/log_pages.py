@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 import msgspec
 
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.envelope import Writers, decode_line
 from ganger.domain.log.events import VERSIONS, Payload
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
@@ -29,6 +29,7 @@ class LoggedEvent(msgspec.Struct, frozen=True, kw_only=True):
     subjects: tuple[str, ...]
     type: str
     version: int
+    writers: Writers | msgspec.UnsetType = msgspec.UNSET
 
 
 class LogItem(msgspec.Struct, frozen=True):
@@ -67,4 +68,5 @@ def _to_logged_event(stored: StoredEvent) -> LoggedEvent:
         subjects=line.subjects,
         type=stored.type,
         version=VERSIONS[stored.type],
+        writers=line.writers,
     )

@@ -13,9 +13,11 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
 from ganger.domain.observing.journal import Journal, JournaledDict
+from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_observation
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -114,6 +116,7 @@ class RecordWriter:
             memory, self._memory = self._load_recorder_state(), None
             now, observer = self._cluster.clock.now(), memory.observer
             payloads, starts = list(facts), []
+            writers: dict[int, Writers] = {}
             reconciled = self._reconciler(self._cluster.state)
             for number, seen in enumerate(observations):
                 starts.append(len(payloads))
@@ -122,8 +125,9 @@ class RecordWriter:
                     observer.observe(seen, now) if error is None else observer.report_unreadable(seen, error)
                 )
                 payloads += reconciled(observed)
+                writers |= find_writers(seen, payloads, starts[-1])
             try:
-                return self._commit(memory, payloads, versions, now, listing=listing)
+                return self._commit(memory, payloads, writers, versions, now, listing=listing)
             except Unfoldable as fault:
                 number = bisect_right(starts, fault.index) - 1
                 if number < 0 or number in refused:
@@ -200,6 +204,7 @@ class RecordWriter:
         self,
         memory: _RecorderState,
         payloads: Sequence[Payload],
+        writers: Mapping[int, Writers],
         versions: Mapping[str, str],
         now: int,
         *,
@@ -208,9 +213,8 @@ class RecordWriter:
         for name, version in versions.items():
             memory.versions[name], memory.revisions[name] = version, OBSERVER_REVISION
         body, complete = memory.journal.take_page_of_changes()
-        events = self._cluster.append_observed(
-            payloads, partial(self._pages.add_page, body=body, complete=complete, at=now), listing=listing
-        )
+        add_page = partial(self._pages.add_page, body=body, complete=complete, at=now)
+        events = self._cluster.append_observed(payloads, add_page, writers, listing=listing)
         self._pages.mark_last_page_committed()
         self._memory = memory
         return events

@@ -5,11 +5,11 @@ runs of decisions are folded into the State before their transaction commits, so
 that cannot be folded. If the commit fails, the State is dropped. Listeners are called only after the commit.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
-from ganger.domain.log.envelope import OBSERVER, SCHEDULER, Draft
+from ganger.domain.log.envelope import NO_WRITERS, OBSERVER, SCHEDULER, Draft, Writers
 from ganger.domain.log.events import Event, Payload
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.scheduling.commit_check import is_still_valid
@@ -113,14 +113,22 @@ class CommittingLog(FoldedLog):
             return self._fold_appended(payloads, appended.first, at)
 
     def append_observed(
-        self, payloads: Sequence[Payload], alongside: ExtraWrite | None = None, *, listing: bool = False
+        self,
+        payloads: Sequence[Payload],
+        alongside: ExtraWrite | None = None,
+        writers: Mapping[int, Writers] = NO_WRITERS,
+        *,
+        listing: bool = False,
     ) -> list[Event]:
         """Append what was observed in a real cluster as one batch, which may be empty.
 
         `listing=True` means that more objects of one LIST call follow, which defers snapshots. Raises
-        Unfoldable, and writes nothing, if an event cannot be applied to the State.
+        Unfoldable, and writes nothing, if an event cannot be applied to the State. `writers` are by index.
         """
-        drafts = [encode_event_for_append(payload, actor=OBSERVER) for payload in payloads]
+        drafts = [
+            encode_event_for_append(payload, actor=OBSERVER, writers=writers.get(index))
+            for index, payload in enumerate(payloads)
+        ]
 
         def admit() -> tuple[list[Exception | None], list[AdmittedRequest]]:
             return [None], [AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]

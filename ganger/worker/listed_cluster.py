@@ -5,12 +5,12 @@ database or the hash chain, such as a fork, makes the log write itself into a st
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
-from ganger.domain.log.envelope import OBSERVER, encode_line
+from ganger.domain.log.envelope import NO_WRITERS, OBSERVER, Draft, Writers, encode_line
 from ganger.domain.log.events import Event, Payload, PodAdded, subjects_of_event
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.domain.state.snapshots.codec import copy_state
@@ -45,9 +45,7 @@ class UnwrittenLog(EventLog):
             self._store = self._opened()
             for at, together in groupby(self.events, key=lambda event: event.at):
                 while part := list(islice(together, PAGE)):
-                    self.append(
-                        [encode_event_for_append(event.payload, actor=OBSERVER) for event in part], at=at
-                    )
+                    self.append([_draft_of(event) for event in part], at=at)
         return self._store
 
     @contextmanager
@@ -118,9 +116,13 @@ class UnwrittenLog(EventLog):
 
     def _encode_event_at(self, position: int) -> StoredEvent:
         event = self.events[position - 1]
-        drafted = encode_event_for_append(event.payload, actor=OBSERVER)
+        drafted = _draft_of(event)
         line = encode_line(drafted, position=position, batch=position, at=event.at)
         return StoredEvent(position, drafted.type, event.at, line, b"")
+
+
+def _draft_of(event: Event) -> Draft:
+    return encode_event_for_append(event.payload, actor=OBSERVER, writers=event.writers)
 
 
 class ListedCluster(Cluster):
@@ -132,10 +134,19 @@ class ListedCluster(Cluster):
         super().__init__(log, None, clock=clock)
 
     def append_observed(
-        self, payloads: Sequence[Payload], alongside: ExtraWrite | None = None, *, listing: bool = False
+        self,
+        payloads: Sequence[Payload],
+        alongside: ExtraWrite | None = None,
+        writers: Mapping[int, Writers] = NO_WRITERS,
+        *,
+        listing: bool = False,
     ) -> list[Event]:
         at = self.clock.now()
-        events = [Event(number, at, each) for number, each in enumerate(payloads, self.position + 1)]
+        first = self.position + 1
+        events = [
+            Event(first + index, at, each, OBSERVER, writers.get(index))
+            for index, each in enumerate(payloads)
+        ]
         self._fold(events)
         self._events += events
         return events

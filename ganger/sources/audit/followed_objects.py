@@ -21,6 +21,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.log.envelope import Writers, path_step
 from ganger.domain.observing.event_slots import is_worth_storing
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
@@ -82,6 +83,9 @@ _TRIMMING_DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
 """Decoders for the kinds with many objects, so that little of each is in memory."""
 
 _KUBELET_USER_PREFIX: Final = "system:node:"
+
+_PATH_STEPS: Final = 3
+"""So many steps lead to a label, a limit of a quota, or a resource of a Node."""
 
 _RANDOM_LETTERS: Final = 5
 _LONGEST_PREFIX: Final = 58
@@ -169,18 +173,29 @@ class FollowedObjects:
         """The uids of deleted objects."""
         self._unnamed: _BoundedDict[_Unnamed] = _BoundedDict()
         """By `namespace/prefix`."""
+        self._outdated: set[ObjectAddress] = set()
+        """The known objects with a write whose result the log has not shown yet."""
 
     def observations_from_request(self, request: AuditedRequest) -> Iterator[_Seen]:
         """Apply a successful write request, and yield each changed object as a watch would show it."""
         place = ObjectAddress(request.api_group, request.resource, request.namespace, request.name)
+        was_outdated = place in self._outdated
+        if request.answer == NO_OBJECT and place in self._known:
+            self._outdated.add(place)  # until the request is applied
         try:
             for where, seen in self._apply_request(place, request):
+                if not was_outdated or request.answer != NO_OBJECT or seen.change == "DELETED":
+                    self._outdated.discard(where)
                 event = decode_as(seen.object, TrimmedEvent) if seen.kind == EVENT.name else None
                 if event is not None and not is_worth_storing(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
                     if event.reason not in SUCCESSES and event.reason != STARTED:
                         continue
-                yield where, seen
+                if where[:2] == _PODS or event is not None:
+                    yield where, seen
+                else:
+                    writers = _writers_of_request(request, seen, was_outdated=was_outdated)
+                    yield where, msgspec.structs.replace(seen, writers=writers)
         except PARSE_ERRORS:
             if request.answer != NO_OBJECT:  # the observer reports what is wrong with it
                 body = bytes(request.answer)
@@ -286,6 +301,40 @@ class FollowedObjects:
     def _remove_object(self, place: ObjectAddress) -> _Seen:
         body = self._known.pop(place).body
         return place, Observation("DELETED", place.api_group, self._resources[place[:2]], body)
+
+
+def _writers_of_request(request: AuditedRequest, seen: Observation, *, was_outdated: bool) -> Writers | None:
+    """Return the user of a request as the writer of what the request can have changed.
+
+    A response also shows the writes that the log lacks, such as a status that its policy leaves out.
+    """
+    if not request.user:
+        return None
+    if request.verb == "create" or seen.change == "DELETED":
+        removes_finalizer = request.verb in ("patch", "update")
+        return None if removes_finalizer else Writers(audited=True, object=request.user)
+    if request.verb == "delete":
+        return None
+    patch = msgspec.json.decode(request.sent) if request.verb == "patch" else None
+    if isinstance(patch, dict):
+        fields = dict.fromkeys(sorted(_patched_paths("", patch)), request.user)
+    elif was_outdated:
+        return None
+    elif request.subresource == "status":
+        fields = {"/status": request.user}
+    else:
+        fields = {"": request.user, "/status": ""}
+    return Writers(audited=True, fields=fields)
+
+
+def _patched_paths(path: str, patch: Any) -> Iterator[str]:
+    """Yield the paths that a merge patch sets or removes, without keys that the log may not keep."""
+    if not isinstance(patch, dict) or path == "/metadata/annotations" or path.count("/") == _PATH_STEPS:
+        yield path
+        return
+    for name, part in patch.items():
+        if not name.startswith("$"):
+            yield from _patched_paths(path + path_step(name), part)
 
 
 def _object_after_request(

@@ -1,7 +1,7 @@
 """Writes what is observed of a cluster into its log."""
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, groupby, islice
 from typing import Final
@@ -10,7 +10,9 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
+from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import Observer
 from ganger.domain.observing.version_inference import VersionInference
 from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -49,6 +51,7 @@ def write_sources_to_log(
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
     moments = iter_releasing_mapped_pages(_merge_by_time(sources))
+    has_changes = any(source.kind in ("audit", "watch") for source in sources)
     done = 0
     first = list(islice(moments, BATCH_SIZE))
     clock.advance_to(first[0].at if first else clock.now())
@@ -61,10 +64,17 @@ def write_sources_to_log(
         while part := list(islice(together, BATCH_SIZE)):
             upgrade = observed.version_change_events(inference.infer_version(moment.seen for moment in part))
             observed = upgrade[0] if upgrade else observed
-            payloads = [*upgrade, *_observations_to_events(observer, part, clock.now())]
+            payloads: list[Payload] = [*upgrade]
+            writers: dict[int, Writers] = {}
+            now = clock.now()
+            for moment in part:
+                start = len(payloads)
+                payloads += observer.observe(moment.seen, now)
+                if has_changes:
+                    writers |= find_writers(moment.seen, payloads, start)
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
-                cluster.append_observed(payloads)
+                cluster.append_observed(payloads, writers=writers)
             on_progress(done := done + len(part))
     if listed := [fact for source in sources for fact in source.listed]:
         cluster.append_observed(listed)
@@ -105,9 +115,3 @@ def _backdate_node_to_creation(moment: TimedObservation, begin: int) -> TimedObs
     with suppress(TypeError, ValueError):
         return replace(moment, at=max(begin, parse_rfc3339(created)))
     return moment
-
-
-def _observations_to_events(
-    observer: Observer, moments: Iterable[TimedObservation], now: int
-) -> list[Payload]:
-    return [payload for moment in moments for payload in observer.observe(moment.seen, now)]
