@@ -3,9 +3,12 @@
 import json
 import re
 
+import msgspec
 import pytest
 
 from ganger.api.tenants.common_words import WORD, is_common_word
+from ganger.domain.log.envelope import Writers
+from ganger.domain.log.events import NodeAdded, NodeDeleted
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.pages.html_pages import Page
@@ -78,6 +81,20 @@ def test_webhook_configuration_in_the_log_is_visible_only_to_admins(api, tmp_pat
     _serve(api, tmp_path, [*report("suspended"), configuration], "team-ba")
     assert "zzhook.example.com" in api.client.get(f"{GANGER_V1}/log?limit=1000", headers=ADMIN).text
     assert not SECRET.findall(api.client.get(f"{GANGER_V1}/log?limit=1000", headers=READER).text)
+
+
+def test_the_writers_in_the_log_are_visible_only_to_admins(api, tmp_path):
+    _serve(api, tmp_path, report("suspended"), "team-ba")
+    writers = Writers(audited=True, object="system:serviceaccount:zzteam:zzbot")
+    deleted = NodeDeleted(key="gone", uid="1")
+    manifest = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "gone", "uid": "1"}}
+    added = NodeAdded(key="gone", object=msgspec.Raw(msgspec.json.encode(manifest)))
+    api.served.cluster.append_observed([added, deleted], writers={0: writers, 1: writers})
+    assert writers.object in api.client.get(f"{GANGER_V1}/log?limit=1000", headers=ADMIN).text
+    for url in (f"{GANGER_V1}/log?limit=1000", f"{GANGER_V1}/nodes/gone/history", "/ui/nodes/gone"):
+        reply = api.client.get(url, headers=READER)
+        assert reply.status_code == 200, url
+        assert not SECRET.findall(reply.text), url
 
 
 @pytest.mark.parametrize(

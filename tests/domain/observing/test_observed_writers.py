@@ -80,7 +80,7 @@ def export(tmp_path, capsys, monkeypatch):
     def import_and_export(file, *options):
         monkeypatch.chdir(tmp_path)
         ganger = Ganger(capsys, monkeypatch)
-        for words in (("import", str(file)), ("log", "export", "out.jsonl", *options)):
+        for words in (("log", "import", str(file)), ("log", "export", "out.jsonl", *options)):
             result = ganger("--store", "ganger.db", *words)
             assert result.code == 0, result.err
         lines = [json.loads(row)["event"] for row in Path("out.jsonl").read_text().splitlines()[2:]]
