@@ -17,7 +17,7 @@ INDEX: Final = "#"
 
 _ITEM_KEYS: Final = (("name",), ("groupName",), ("schedulerName",), ("key", "effect"), ("type",))
 """The fields by which Kubernetes tells the items of a list apart."""
-_INDEXED_LISTS: Final = frozenset({"components", "resourceGroups"})
+_INDEXED_LISTS: Final = frozenset({"wrapped", "resourceGroups"})
 _UNORDERED_LISTS: Final = frozenset({"conditions", "nodeTaints", "schedulingGates", "taints", "tolerations"})
 
 _AMOUNT_MAPS: Final = frozenset(

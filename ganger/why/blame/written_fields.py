@@ -41,7 +41,9 @@ def is_gang_minimum(field: FieldChange) -> bool:
 def _is_written_by_user(field: FieldChange) -> bool:
     if field.path[-1] in _OF_ONE_RUN or field.path[:2] in _SET_IN_PODS:
         return False
-    return field.path[0] == "spec" or field.path[:2] in (("metadata", "labels"), ("metadata", "annotations"))
+    if field.path[0] == "metadata":
+        return field.path[1] in ("labels", "annotations")
+    return field.path[0] in ("spec", "wrapped")  # the log has the components of an AppWrapper in `wrapped`
 
 
 def _main_field_first(field: FieldChange) -> tuple[int, bool]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NamedTuple
 
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
@@ -64,7 +65,9 @@ def as_listed(changes: Iterable[Change]) -> dict[str, Any]:
 
 
 @contextmanager
-def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -> Iterator[Cluster]:
+def observed(
+    folder: Path, changes: Iterable[Change], *, listed: bool = False, declarations: Sequence[JobKind] = ()
+) -> Iterator[Cluster]:
     """A cluster in which `changes` were watched, or of which there is a list after them."""
     changes = list(changes)
     folder = Path(mkdtemp(dir=folder))
@@ -73,7 +76,7 @@ def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -
     clock = VirtualClock(0)
     with closing(open_new_store(folder / "log.db")) as store:
         cluster = Cluster.open(store, "observed", clock=clock)
-        with open_file_source(file, file.name, tally := ReadTally()) as source:
+        with open_file_source(file, file.name, tally := ReadTally(declarations=declarations)) as source:
             assert write_sources_to_log(cluster, clock, [source], declarations=tally.declarations) == []
         yield cluster
 

@@ -1,0 +1,227 @@
+"""A job is compared with its last run that started, and gets the old values on a copy."""
+
+import json
+from contextlib import contextmanager
+from copy import deepcopy
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.workloads.user_job_kinds import parse_job_kinds
+from ganger.testing.manifests import GPU
+from ganger.why.blame.last_run import changes_since_last_run, undo_job_changes
+from ganger.why.case.case import Case
+from ganger.why.outlook.prospect import findings_left
+from support.objects.job_objects import condition, owned
+from support.objects.sample_jobs import SAMPLES, batch_job, cron_job, own_kind, service
+from support.questions.creating import spec_of, thing
+from support.running.observed import added, observed, recorded
+
+OWN_KINDS = parse_job_kinds([(own_kind(2, 8).written[0], "kinds.yaml")])
+ROOM = {"allocatable": {"cpu": "64", "memory": "64Gi", "pods": "110", GPU: "8"}}
+NODES = added(*(thing("Node", f"n{index}", namespace="", status=ROOM) for index in range(3)))
+
+
+def objects_of(sample):
+    return [*sample.written, *sample.children]
+
+
+def as_ranks(sample):
+    """The objects with Indexed Jobs. The Pods of a plain Job could run in turn."""
+    text = json.dumps(objects_of(sample))
+    return json.loads(text.replace('"completions"', '"completionMode": "Indexed", "completions"'))
+
+
+def modified(*objects):
+    return [{"type": "MODIFIED", "object": each} for each in objects]
+
+
+def deleted(*objects):
+    return [{"type": "DELETED", "object": each} for each in objects]
+
+
+def on_nodes(objects):
+    for index, pod in enumerate(each for each in objects if each["kind"] == "Pod"):
+        yield pod | {"spec": pod["spec"] | {"nodeName": f"n{index % 3}"}, "status": {"phase": "Running"}}
+
+
+def past_run(objects, *, starts=True, uid="old"):
+    """The objects come and go, with other uids."""
+    objects = json.loads(json.dumps(objects).replace('"uid-', f'"{uid}-'))
+    bound = list(on_nodes(objects)) if starts else []
+    others = [each for each in objects if not (starts and each["kind"] == "Pod")]
+    return [*added(*objects), *modified(*bound), *deleted(*bound, *reversed(others))]
+
+
+@contextmanager
+def case_after(folder, watched, subject="Job/team/train"):
+    with observed(folder, [*NODES, *watched], declarations=OWN_KINDS) as cluster:
+        yield Case(cluster, cluster.state.fork(), cluster.state.at, Ref.parse(subject))
+
+
+def causes(case):
+    return [each.code for each in findings_left(case, ()) if each.needs_change]
+
+
+def values(changes):
+    return [[(field.path[-1], field.before, field.after) for field in each.fields] for each in changes]
+
+
+def changes_that_help(case):
+    changes = changes_since_last_run(case)
+    assert causes(case)
+    assert causes(undo_job_changes(case, changes)) == []
+    return changes
+
+
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("kind", SAMPLES)
+@pytest.mark.parametrize(("size", "gpus"), [(2, 16), (5, 8)], ids=["larger Pods", "more Pods"])
+def test_each_kind_starts_with_the_values_of_its_last_run(tmp_path, kind, size, gpus):
+    watched = [*past_run(as_ranks(SAMPLES[kind](2, 8))), *added(*as_ranks(SAMPLES[kind](size, gpus)))]
+    with case_after(tmp_path, watched, f"{kind.partition('.')[0]}/team/train") as case:
+        growth = {
+            int(field.after) - int(field.before) for each in changes_that_help(case) for field in each.fields
+        }
+    assert growth == {size - 2 + gpus - 8}
+
+
+def test_run_that_never_started_is_passed_over(tmp_path):
+    watched = past_run(objects_of(batch_job(2, 2)), uid="first")
+    watched += past_run(objects_of(batch_job(2, 4)))
+    watched += past_run(objects_of(batch_job(2, 12)), starts=False, uid="stuck")
+    with case_after(tmp_path, [*watched, *added(*objects_of(batch_job(2, 16)))]) as case:
+        assert values(changes_that_help(case)) == [[(GPU, "4", "16")]]
+
+
+def test_job_that_never_started_has_no_changes(tmp_path):
+    watched = [*past_run(objects_of(batch_job(2, 4)), starts=False), *added(*objects_of(batch_job(2, 16)))]
+    with case_after(tmp_path, watched) as case:
+        assert changes_since_last_run(case) == []
+
+
+def test_cause_that_only_the_pods_have_is_not_put_on_the_template(tmp_path):
+    present = [*batch_job(2, 8).written, *batch_job(2, 16).children]
+    with case_after(tmp_path, [*past_run(objects_of(batch_job(2, 4))), *added(*present)]) as case:
+        assert changes_since_last_run(case) == []
+
+
+def labelled_gang(size, minimum):
+    job, *pods = objects_of(batch_job(size, 8))
+    for each in (job["spec"]["template"], *pods):
+        each["metadata"]["labels"] |= {
+            GANG_NAME: "train",
+            GANG_MINIMUM: str(minimum),
+            "controller-uid": "uid-a",
+        }
+        each["spec"]["schedulerName"] = "ganger"
+    return [job, *pods]
+
+
+@pytest.mark.parametrize("subject", ["Job/team/train", "PodGroup/team/train", "Pod/team/train-0"])
+@pytest.mark.parametrize(("size", "fields"), [(2, [("parallelism", 2, 5), ("completions", 2, 5)]), (5, [])])
+def test_size_and_minimum_are_one_change(tmp_path, subject, size, fields):
+    watched = [*past_run(labelled_gang(size, 2)), *added(*labelled_gang(5, 5))]
+    with case_after(tmp_path, watched, subject) as case:
+        assert values(changes_that_help(case)) == [[*fields, (GANG_MINIMUM, "2", "5")]]
+
+
+def test_old_pods_do_not_make_an_edit_in_place_a_run(tmp_path):
+    first, second, third = (SAMPLES["Deployment.apps"](2, gpus) for gpus in (4, 12, 16))
+    watched = [
+        *added(*objects_of(first)),
+        *modified(*on_nodes(first.children), *second.written, *third.written),
+    ]
+    replica_set, *pods = objects_of(service("ReplicaSet", 1, 16, "train-7f"))
+    watched += added(owned(replica_set, *third.written), *pods)
+    with case_after(tmp_path, watched, "Deployment/team/train") as case:
+        assert values(changes_that_help(case)) == [[(GPU, "4", "16")]]
+
+
+@pytest.mark.parametrize("subject", ["CronJob/team/train", "Job/team/train-29455200"])
+def test_change_of_a_cron_job_is_at_its_edit(tmp_path, subject):
+    old = cron_job(2, 4)
+    (edited,) = cron_job(2, 16).written
+    job, *pods = objects_of(batch_job(2, 16, "train-29455200"))
+    watched = [
+        *added(*old.written),
+        *past_run(old.children),
+        *modified(edited),
+        *added(owned(job, edited), *pods),
+    ]
+    with case_after(tmp_path, watched, subject) as case:
+        (change,) = changes_that_help(case)
+        assert change.position == case.state.read_objects["CronJob.batch"]["team/train"].revision
+    assert (change.ref.kind, change.last_run.name) == ("CronJob", "train-29453760")
+
+
+def pod_group(size, **spec):
+    spec["schedulingPolicy"] = {"gang": {"minCount": size}}
+    return thing("PodGroup", "train", api=POD_GROUP.api_version, spec=spec)
+
+
+def plain_gang(size, gpus, prefix="train", **of_group):
+    spec = spec_of({GPU: gpus}, {GPU: gpus}, schedulingGroup={"podGroupName": "train"})
+    return [
+        pod_group(size, **of_group),
+        *(thing("Pod", f"{prefix}-{index}", spec=spec) for index in range(size)),
+    ]
+
+
+RACK = {"topology": [{"key": "rack"}]}
+
+
+@pytest.mark.parametrize(
+    ("present", "expected"),
+    [
+        pytest.param(plain_gang(2, "16"), [(GPU, "8", "16")] * 2, id="request and limit"),
+        pytest.param(plain_gang(2, "16", "other"), [(GPU, "8", "16")] * 2, id="other names"),
+        pytest.param(plain_gang(5, "8"), [("minCount", 2, 5)], id="minimum"),
+        pytest.param(
+            plain_gang(2, "8", schedulingConstraints=RACK),
+            [("schedulingConstraints", None, RACK)],
+            id="topology",
+        ),
+    ],
+)
+def test_plain_pod_group(tmp_path, present, expected):
+    with case_after(
+        tmp_path, [*past_run(plain_gang(2, "8")), *added(*present)], "PodGroup/team/train"
+    ) as case:
+        assert values(changes_that_help(case)) == [expected]
+
+
+def test_bare_pod(tmp_path):
+    old, new = (thing("Pod", "train", spec=spec_of({"cpu": cpu})) for cpu in ("4", "128"))
+    with case_after(tmp_path, [*past_run([old]), *added(new)], "Pod/team/train") as case:
+        assert values(changes_that_help(case)) == [[("cpu", "4", "128")]]
+
+
+def job_with_own_group(size):
+    job, *pods = objects_of(batch_job(size, 8))
+    for each in (job["spec"]["template"], *pods):
+        each["spec"]["schedulingGroup"] = {"podGroupName": "train"}
+    return [pod_group(size), job, *pods]
+
+
+def test_job_does_not_shrink_below_the_group_of_its_user(tmp_path):
+    with case_after(tmp_path, [*past_run(job_with_own_group(2)), *added(*job_with_own_group(5))]) as case:
+        of_group, of_job = changes_that_help(case)
+        assert values([of_group]) == [[("minCount", 2, 5)]]
+        assert undo_job_changes(case, [of_job]) is None
+
+
+def test_job_in_kueue_is_admitted_with_its_old_size(tmp_path):
+    watched = recorded("kueue/not-admitted-quota")[:19]  # until the quota is raised
+    job = [each["object"] for each in watched if each["object"]["kind"] == "Job"][-1]
+    old = deepcopy(job)
+    old["metadata"]["uid"] = "old"
+    old["spec"] |= {"parallelism": 1, "completions": 1, "suspend": True}
+    admitted = deepcopy(old) | {"status": condition("Complete")}
+    admitted["spec"]["suspend"] = False
+    admitted["spec"]["template"]["spec"]["nodeSelector"] = {"flavor": "spot"}
+    watched = [*added(old), *modified(admitted), *deleted(admitted), *watched]
+    with case_after(tmp_path, watched, "Job/{namespace}/{name}".format(**job["metadata"])) as case:
+        assert [each.fields[0].path for each in changes_that_help(case)] == [("spec", "parallelism")]
