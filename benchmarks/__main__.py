@@ -16,6 +16,7 @@ MODULES = {
     "pod_rules": ("P13",),
     "cycle": ("P16", "P19"),
     "history": ("P17", "P18"),
+    "blame": ("P153", "P154"),
     "rejections": ("P150", "P151", "P152"),
     "preemption": ("P22",),
     "topology": ("P15", "P23", "P26"),

@@ -27,8 +27,8 @@ LAST_HOUR: Final = RejectionFilter(since="1h")
 def measure() -> list[Row]:
     """Measure the rows of this module."""
     with scratch_store(durable=False) as old_store, scratch_store(durable=False) as young_store:
-        old = _record(old_store, OLD_EVENTS)
-        young = _record(young_store, YOUNG_EVENTS)
+        old = write_record(old_store, OLD_EVENTS)
+        young = write_record(young_store, YOUNG_EVENTS)
         page = partial(list_rejections, wanted=LAST_HOUR, paging=Paging(limit=100))
         counts = partial(count_rejections, wanted=LAST_HOUR, by="reason")
         assert len(page(old).items) == len(page(young).items) == 100
@@ -45,7 +45,8 @@ def measure() -> list[Row]:
     ]
 
 
-def _record(store: Store, events: int) -> Cluster:
+def write_record(store: Store, events: int) -> Cluster:
+    """Fill a store with the first `events` events of this record."""
     log = EventLog(store, "default")
     batches = recorded_jobs(nodes=1_000, live_gangs=750)
     while log.head().position < events:

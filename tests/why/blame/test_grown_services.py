@@ -1,0 +1,119 @@
+"""Services that came or grew, with and without their objects in the log."""
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.testing.manifests import node, pod
+from ganger.why.blame.grown_services import grown_services
+from ganger.why.case.case import Case
+from support.running.changing_cluster import DAY_US, ChangingCluster
+
+
+def growths(record):
+    case = Case(record.cluster, record.cluster.state, record.clock.now(), Ref("Pod", "default", "asked"))
+    changes = grown_services(case, lambda: None)
+    return [
+        (each.position, each.pods_before, [key.rpartition("-")[2] for key in each.pods]) for each in changes
+    ]
+
+
+def owned_pod(kind, owner, suffix, **fields):
+    made = pod(f"{owner}-{suffix}", **fields)
+    made["metadata"]["ownerReferences"] = [
+        {"apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": owner, "controller": True}
+    ]
+    return made
+
+
+def replica(suffix, version="v1", service="web"):
+    return owned_pod(
+        "ReplicaSet", f"{service}-{version}", suffix, node="n1", labels={"pod-template-hash": version}
+    )
+
+
+def daemon(suffix, node_name):
+    return owned_pod("DaemonSet", "agent", suffix, node=node_name)
+
+
+def deployment(replicas):
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "web", "namespace": "default"},
+        "spec": {"replicas": replicas, "template": {"spec": pod("template")["spec"]}},
+    }
+
+
+@pytest.fixture(params=[True, False], ids=["with its object", "only Pods"])
+def scaled_to(request):
+    return lambda replicas: [deployment(replicas)] if request.param else []
+
+
+def test_each_growth_counts_as_far_as_it_lasts(sqlite_store, scaled_to):
+    record = ChangingCluster(sqlite_store, node("n1"))
+    came = record.put(*scaled_to(1), replica("a"))
+    grew = record.put(*scaled_to(4), *map(replica, "bcd"))
+    record.put(*scaled_to(3))
+    record.delete(replica("d"))
+
+    assert growths(record) == [(came, 0, ["a"]), (grew, 1, ["b", "c"])]
+
+
+@pytest.mark.parametrize("days", [0, 8])
+def test_rollout_and_replaced_pod_are_no_growth(sqlite_store, scaled_to, days):
+    record = ChangingCluster(sqlite_store, node("n1"), *scaled_to(2), replica("a"), replica("b"))
+    record.wait(days * DAY_US)
+    record.put(replica("c", "v2"))
+    record.delete(replica("a"))
+    record.put(replica("b") | {"status": {"phase": "Failed"}})
+    record.put(replica("d", "v2"))
+
+    assert growths(record) == []
+
+
+def test_growth_outlasts_a_rollout(sqlite_store, scaled_to):
+    namesake = replica("x", service="web-api")
+    record = ChangingCluster(sqlite_store, node("n1"), *scaled_to(1), replica("a"), namesake)
+    record.delete(namesake)
+    grew = record.put(*scaled_to(2), replica("b"))
+    for old, new in ("ac", "bd"):
+        record.put(replica(new, "v2"))
+        record.delete(replica(old))
+
+    assert growths(record) == [(grew, 1, ["d"])]
+
+
+def test_growth_is_not_dated_by_the_surge_of_an_earlier_rollout(sqlite_store, scaled_to):
+    record = ChangingCluster(sqlite_store, node("n1"), *scaled_to(1), replica("a"))
+    record.put(replica("b", "v2"))
+    record.delete(replica("a"))
+    record.wait(DAY_US)
+    grew = record.put(*scaled_to(2), replica("c", "v2"))
+
+    assert growths(record) == [(grew, 1, ["c"])]
+
+
+def test_new_daemon_set_is_one_growth_also_on_later_nodes(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"))
+    came = record.put(daemon("a", "n1"))
+    record.put(node("n2"), daemon("b", "n2"))
+
+    assert growths(record) == [(came, 0, ["a", "b"])]
+
+
+def test_old_daemon_set_grows_only_onto_an_old_node(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"), node("n2"), daemon("a", "n1"))
+    record.delete(daemon("a", "n1"))
+    record.put(daemon("b", "n1"), node("n3"), daemon("c", "n3"))
+    grew = record.put(daemon("d", "n2"))
+
+    assert growths(record) == [(grew, 2, ["d"])]
+
+
+def test_pod_without_an_owner_counts_if_it_is_new_and_never_ends(sqlite_store):
+    record = ChangingCluster(sqlite_store, node("n1"), pod("again", node="n1"))
+    record.delete(pod("again", node="n1"))
+    record.put(pod("again", node="n1"), pod("batch", node="n1", restartPolicy="Never"), pod("pending"))
+    came = record.put(pod("notebook-a", node="n1"))
+
+    assert growths(record) == [(came, 0, ["a"])]
