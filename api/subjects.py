@@ -7,6 +7,7 @@ from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS
 from ganger.domain.kube.kinds import Kind, kind_named
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 
 
 def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
@@ -14,7 +15,15 @@ def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
 
     Raises NotFound, also if the path has a namespace and the kind does not, or the reverse.
     """
-    kind = kind_named(text)
+    return _require_scope(kind_named(text), namespaced=namespaced)
+
+
+def parse_history_kind(text: str, *, namespaced: bool) -> Kind:
+    """Return the Kind like `parse_path_kind`, but also a kind that is only recorded, such as a quota."""
+    return _require_scope(find_recorded_kind(text) or kind_named(text), namespaced=namespaced)
+
+
+def _require_scope(kind: Kind, *, namespaced: bool) -> Kind:
     if kind.namespaced and not namespaced:
         raise NotFound(f"{kind.plural} are in namespaces: /ganger/v1/namespaces/NAMESPACE/{kind.plural}/NAME")
     if namespaced and not kind.namespaced:

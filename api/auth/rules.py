@@ -15,6 +15,7 @@ from ganger.api.kubernetes.reading import ListQuery
 from ganger.api.kubernetes.resource import Resource, stored_and_event_resources
 from ganger.api.subjects import parse_path_kind
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 
 AccessRule: TypeAlias = Callable[[Request], Sequence[Right]]
 
@@ -143,6 +144,10 @@ def _list_or_watch_rights(kind: Kind, request: Request) -> list[Right]:
 
 
 def _subresource_rights(names: Sequence[str], request: Request) -> list[Right]:
+    if (
+        find_recorded_kind(request.path_params["kind"]) is not None
+    ):  # a queue concerns the Pods of all tenants
+        return [ResourceRight("get", "pods", "", subresource=each) for each in names]
     kind = parse_path_kind(request.path_params["kind"], namespaced="namespace" in request.path_params)
     return _resource_rights(kind, "get", request, names)
 

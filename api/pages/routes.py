@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 from functools import partial
-from itertools import groupby
-from typing import Annotated, Final
+from itertools import groupby, islice
+from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
@@ -34,7 +34,7 @@ from ganger.api.pages.slider import render_timeline_part
 from ganger.api.pages.story import render_story_part
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
 from ganger.api.pages.would_help import remedies_template_values, render_remedies_part
-from ganger.api.subjects import parse_path_kind
+from ganger.api.subjects import parse_history_kind, parse_path_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import state_as_of, state_for_user
 from ganger.domain.describing.figures import VerdictKind, format_subject
@@ -58,7 +58,9 @@ from ganger.history.history import (
 )
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
 from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import gang_timeline_of
+from ganger.history.updates import earlier_events_in
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -170,6 +172,9 @@ def one(
     request: Request, served: ExistingCluster, namespace: str, kind: str, name: str, query: ObjectQuery
 ) -> Response:
     """The explanation of a job, or that of an object with its history."""
+    if find_recorded_kind(kind) is not None:
+        recorded = parse_history_kind(kind, namespaced=True)
+        return _render_history_page(request, served, recorded, f"{namespace}/{name}", query)
     if find_kind(kind) is None:
         return _render_job_page(request, served, Ref(kind, namespace, name), query)
     found = parse_path_kind(kind, namespaced=True)
@@ -181,6 +186,8 @@ def one_cluster_wide(
     request: Request, served: ExistingCluster, kind: str, name: str, query: ObjectQuery
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
+    if find_recorded_kind(kind) is not None:
+        return _render_history_page(request, served, parse_history_kind(kind, namespaced=False), name, query)
     return _render_object_page(request, served, parse_path_kind(kind, namespaced=False), name, query)
 
 
@@ -252,11 +259,7 @@ def _render_object_page(
     query.configure_page(page, subject)
     sees, position = make_visibility_predicate(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
-    stored = list(
-        stored_events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS_PER_PAGE + 1)
-    )
-    if not stored and after == 0:
-        raise not_found_error(kind, key.rpartition("/")[2])
+    history = _history_values(cluster, kind, key, after=after, until=page.position)
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
     answer = page.render(
         "object.html",
@@ -267,10 +270,8 @@ def _render_object_page(
         subject=subject,
         answer=explanation,
         level=level,
-        after=after,
         members=members,
-        history=_group_by_type_and_time(to_history_entries(stored[:ROWS_PER_PAGE], subject, cluster.event)),
-        more=stored[ROWS_PER_PAGE - 1].position if len(stored) > ROWS_PER_PAGE else None,
+        **history,
         **_job_size_and_headline_figures(cluster, explanation, progress),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
@@ -288,6 +289,36 @@ def _render_object_page(
             partial(render_story_part, request, cluster, page, Ref.parse(subject), query.story, query.rivals)
         )
     return stream_page_parts(answer, *parts) if parts else answer
+
+
+def _render_history_page(
+    request: Request, served: ServedCluster, kind: Kind, key: str, query: _ObjectQuery
+) -> Response:
+    """Render the page of an object that has only a history, such as a quota."""
+    subject = f"{kind.name}/{key}"
+    with state_as_of(served.cluster, query.at) as (state, now):
+        page = PageFrame(request, served.cluster, query.at, state, now)
+        page.enable_live_updates(WHOLE_CLUSTER)
+    query.configure_page(page, subject)
+    history = _history_values(served.cluster, kind, key, after=query.after, until=page.position)
+    return page.render(
+        "recorded_object.html", title=format_subject(subject), subject=subject, level=None, **history
+    )
+
+
+def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until: int) -> dict[str, Any]:
+    """Return the values of `history.html`. Raises NotFound if the log never had the object."""
+    events = stored_events_of(cluster.log, kind, key, after=after, until=until)
+    earlier = partial(earlier_events_in, cluster.log)
+    entries = to_history_entries(events, f"{kind.name}/{key}", cluster.event, earlier=earlier)
+    rows = list(islice(entries, ROWS_PER_PAGE + 1))
+    if not rows and after == 0:
+        raise not_found_error(kind, key.rpartition("/")[2])
+    return {
+        "after": after,
+        "history": _group_by_type_and_time(rows[:ROWS_PER_PAGE]),
+        "more": rows[ROWS_PER_PAGE - 1].position if len(rows) > ROWS_PER_PAGE else None,
+    }
 
 
 def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:

@@ -52,7 +52,7 @@ def _subject_title(context: Context, subject: str) -> str:
 
 
 def _event_summary_text(entry: HistoryEntry) -> str:
-    return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary
+    return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary_with_writer
 
 
 def _insert_word_breaks(name: str) -> Markup:

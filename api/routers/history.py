@@ -13,7 +13,7 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, LimitedRoute, concurrency_limits_of
 from ganger.api.replies import encode_log_page, json_reply, raw_json_reply
 from ganger.api.schemas import openapi_responses
-from ganger.api.subjects import parse_path_kind
+from ganger.api.subjects import parse_history_kind
 from ganger.api.tenants.answers import make_visibility_predicate
 from ganger.api.url_parameters import (
     TYPES_HELP,
@@ -29,6 +29,7 @@ from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.job_subjects import find_owning_job
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.store.chain import StoredEvent
 from ganger.why.story.items import StoryPage
@@ -86,10 +87,10 @@ def history(
     known: IfNoneMatch = None,
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
-    if find_kind(kind) is None:
+    if find_kind(kind) is None and find_recorded_kind(kind) is None:
         ref = find_job(served.cluster, kind, namespace, name)
     else:
-        ref = Ref(parse_path_kind(kind, namespaced=True).name, namespace, name)
+        ref = Ref(parse_history_kind(kind, namespaced=True).name, namespace, name)
     return _history_response(request, served.cluster, ref, query, known)
 
 
@@ -99,7 +100,7 @@ def history_cluster_wide(
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
     return _history_response(
-        request, served.cluster, Ref(parse_path_kind(kind, namespaced=False).name, "", name), query, known
+        request, served.cluster, Ref(parse_history_kind(kind, namespaced=False).name, "", name), query, known
     )
 
 

@@ -123,6 +123,8 @@ def describe_field(kind: str, field: FieldChange) -> str:
             return _describe_entry("label", field, f"{key}={field.before}", f"{key}={field.after}")
         case ("metadata", "deletionTimestamp") if field.before is None:
             return "was marked for deletion"
+        case (*_, "gang", "minCount" | "minGroupCount" as minimum):
+            return f"went from a {minimum} of {before} to {after}"
         case ("spec", "hard", str(resource)):
             return _describe_amount("limit", resource, field)
         case (*_, "flavors", ListItem() as flavor, "resources", ListItem() as item, str(quota)) if (
@@ -211,7 +213,9 @@ def _item_name(item: ListItem) -> str:
 def format_value(value: Any) -> str:
     """Format the value of a field in one line, as in YAML, and cut a long value."""
     text = format_whole_value(value)
-    return text if len(text) <= _LONGEST_VALUE else f"{text[:_LONGEST_VALUE]}…"
+    if len(text) <= _LONGEST_VALUE:
+        return text
+    return f"{text[:_LONGEST_VALUE].rpartition(' ')[0]}…"  # half a name could not be hidden from a tenant
 
 
 def format_whole_value(value: Any) -> str:

@@ -3,15 +3,23 @@
 The States can be of one log at two positions, or of two forks.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from typing import Any
 
 import msgspec
 
 from ganger.domain.admission.configuration.write import dump_configuration
-from ganger.domain.describing.changed_fields import claim_binding_status_fields
+from ganger.domain.describing.change_words import (
+    describe_field,
+    field_name,
+    format_whole_value,
+    without_implied_fields,
+)
+from ganger.domain.describing.claim_bindings import claim_binding_status_fields
+from ganger.domain.describing.field_changes import changed_fields
 from ganger.domain.describing.figures import LogMoment
+from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339_micro
@@ -25,10 +33,17 @@ from ganger.domain.state.objects import (
     StatusCondition,
     StoredObject,
 )
+from ganger.domain.state.read_objects import REPORT_KINDS, ReadObject
 from ganger.domain.state.state import State
 
 Facets = dict[str, str]
 """The compared values of an object, by name. A missing value is not in it."""
+
+ManifestReader = Callable[[Collection[int]], Mapping[int, Mapping[str, Any]]]
+"""Returns the manifests at some positions of the log."""
+
+_PATHS_OF_FACETS = (("spec", "nodeName"), ("metadata", "deletionTimestamp"))
+"""The fields that the facets `node` and `terminating` tell."""
 
 
 class DifferencePart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -54,6 +69,8 @@ class ObjectChange(DifferencePart, frozen=True, kw_only=True):
     """The key of a Pod's PodGroup."""
     fields: tuple[FieldChange, ...]
     """The values that differ."""
+    descriptions: tuple[str, ...] = ()
+    """Each changed field of the manifest, in the words of `history`: `lost the label pool=train`."""
 
 
 class QueueChange(DifferencePart, frozen=True, kw_only=True):
@@ -88,12 +105,17 @@ class StateDifference(DifferencePart, frozen=True, kw_only=True):
         return not (self.objects or self.lanes or self.configuration)
 
 
-def diff_states(before: State, after: State, *, then: int, now: int) -> StateDifference:
-    """Compare two States and return their differences. `then` and `now` are their times in microseconds."""
+def diff_states(
+    before: State, after: State, *, then: int, now: int, manifests_at: ManifestReader | None = None
+) -> StateDifference:
+    """Compare two States and return their differences. `then` and `now` are their times in microseconds.
+
+    Without `manifests_at`, the objects whose manifests are only in the log get no descriptions.
+    """
     return StateDifference(
         since=LogMoment(position=before.position, time=rfc3339_micro(then)),
         until=LogMoment(position=after.position, time=rfc3339_micro(now)),
-        objects=tuple(_diff_all_objects(before, after)),
+        objects=(*_diff_all_objects(before, after, manifests_at), *_diff_read_objects(before, after)),
         lanes=tuple(_queue_state_changes(before, after, then, now)),
         configuration=() if before.config == after.config else _configuration_changes(before, after),
     )
@@ -118,24 +140,75 @@ def _flatten_to_path_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
         yield path, str(value)
 
 
-def _diff_all_objects(before: State, after: State) -> Iterator[ObjectChange]:
+def _diff_all_objects(
+    before: State, after: State, manifests_at: ManifestReader | None
+) -> Iterator[ObjectChange]:
     for kind, records, read_facets in (
         *_KINDS,
         *map(_diff_readers_for_kind, sorted(before.other_objects.keys() | after.other_objects.keys())),
     ):
         old, new = records(before), records(after)
+        updates = {} if manifests_at is None else _describe_updates(kind, old, new, manifests_at)
         for key in sorted(old.keys() | new.keys()):
             change = _diff_one_object(
                 f"{kind}/{key}", (before, old.get(key)), (after, new.get(key)), read_facets
             )
-            if change is not None:
-                yield change
+            if change is None:
+                continue
+            is_noise = kind == "Node" and change.change == "changed" and updates.get(key) == ()
+            if not is_noise:
+                yield msgspec.structs.replace(change, descriptions=updates.get(key, ()))
 
 
 Records = Mapping[str, Any]
 Side = tuple[State, Any]
 """A State and its record of one object, which is None if the object does not exist there."""
 FacetReader = Callable[[State, Any], Facets]
+
+
+def _describe_updates(
+    kind: str, old: Records, new: Records, manifests_at: ManifestReader
+) -> dict[str, tuple[str, ...]]:
+    """Return the words for the changed fields of each object that has another manifest, by its key."""
+    keys = [key for key in old if key in new and old[key].manifest != new[key].manifest]
+    manifests = manifests_at([side[key].manifest for key in keys for side in (old, new)])
+    updates = {}
+    for key in keys:
+        fields = changed_fields(kind, manifests[old[key].manifest], manifests[new[key].manifest])
+        shown = (field for field in without_implied_fields(fields) if field.path not in _PATHS_OF_FACETS)
+        updates[key] = tuple(describe_field(kind, field) for field in shown)
+    return updates
+
+
+def _diff_read_objects(before: State, after: State) -> Iterator[ObjectChange]:
+    for kind in sorted((before.read_objects.keys() | after.read_objects.keys()) - REPORT_KINDS):
+        old = before.read_objects.get(kind, {})
+        new = after.read_objects.get(kind, {})
+        for key in sorted(old.keys() | new.keys()):
+            if change := _diff_read_object(kind, key, old.get(key), new.get(key)):
+                yield change
+
+
+def _diff_read_object(
+    kind: str, key: str, old: ReadObject | None, new: ReadObject | None
+) -> ObjectChange | None:
+    name = kind.partition(".")[0]
+    subject = f"{kind if find_kind(name) else name}/{key}"  # Kueue's Workload is not that of Kubernetes
+    if old is None or new is None:
+        return ObjectChange(object=subject, change="created" if old is None else "deleted", fields=())
+    fields = [] if old.body == new.body else changed_fields(kind, old.manifest, new.manifest)
+    if old.uid == new.uid and not fields:
+        return None
+    had = {
+        field_name(each.path): format_whole_value(each.before) for each in fields if each.before is not None
+    }
+    has = {field_name(each.path): format_whole_value(each.after) for each in fields if each.after is not None}
+    return ObjectChange(
+        object=subject,
+        change="changed" if old.uid == new.uid else "replaced",
+        fields=_field_changes(had, has),
+        descriptions=tuple(describe_field(kind, field) for field in fields),
+    )
 
 
 def _diff_one_object(subject: str, before: Side, after: Side, facets_of: FacetReader) -> ObjectChange | None:

@@ -6,10 +6,12 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.describing.changed_fields import claim_binding_status_fields
+from ganger.domain.describing.change_words import describe_fields
+from ganger.domain.describing.claim_bindings import claim_binding_status_fields
 from ganger.domain.describing.rejection_reasons import GANG_REJECTED, NO_REASON, attempt_reasons
 from ganger.domain.describing.setbacks import describe_rejection_or_pause
 from ganger.domain.devices.allocations import parse_allocation
+from ganger.domain.findings.changes import FieldChange
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -39,12 +41,12 @@ def summarize_event(
     payload: ev.Payload,
     subject: str,
     findings: ev.GroupAttempted | None = None,
-    changed: Sequence[str] = (),
+    changed: Sequence[FieldChange] = (),
 ) -> str:
     """Describe a log event in one line for an object's history, without repeating that object's name.
 
     `subject` names the object, as in `Pod/default/a`. For a repeated attempt, `findings` is the earlier
-    attempt that has the details. `changed` lists a Pod's changed fields, if known.
+    attempt that has the details. `changed` has the fields that an update changes, if they are known.
     """
     match payload:
         case ev.GroupAttempted():
@@ -100,7 +102,7 @@ def summarize_event(
             return "the scheduler was configured"
         case ev.Added() | ev.Updated() | ev.Deleted():
             return _prefix_object_name(
-                ev.kind_of(payload), payload.key, subject, _describe_object_change(payload)
+                ev.kind_of(payload), payload.key, subject, _describe_object_change(payload, changed)
             )
 
 
@@ -146,7 +148,9 @@ def _object_name_suffix(kind: str, key: str, subject: str) -> str:
     return "" if f"{kind}/{key}" == subject else f" of {kind} {key.rpartition('/')[2]}"
 
 
-def _describe_pod_change(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: Sequence[str]) -> str:
+def _describe_pod_change(
+    payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: Sequence[FieldChange]
+) -> str:
     match payload:
         case ev.PodAdded(node=None):
             return "created"
@@ -161,7 +165,7 @@ def _describe_pod_change(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, c
         case ev.PodUpdated():
             parts = ["is no longer preempted"] if payload.spared else []
             if payload.object is not UNSET:
-                parts.append(f"changed ({', '.join(changed)})" if changed else "changed")
+                parts.append(describe_fields("Pod", changed) or "changed")
             if payload.status is not UNSET:
                 parts.append(f"is {read_status(payload.status).phase}")
             if payload.deletion is not None:
@@ -204,12 +208,19 @@ def _describe_claim_change(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.
             return "deallocated"
 
 
-def _describe_object_change(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
+def _describe_object_change(
+    payload: ev.Added | ev.Updated | ev.Deleted, changed: Sequence[FieldChange]
+) -> str:
     if isinstance(payload, ev.Deleted):
         return "deleted"
     if isinstance(payload, ev.Added):
         return f"created{_manifest_summary_suffix(payload, payload.object)}"
-    text = "" if payload.object is UNSET else f"changed{_manifest_summary_suffix(payload, payload.object)}"
+    kind = ev.kind_of(payload)
+    text = describe_fields(kind, changed)
+    if payload.object is not UNSET and not text:
+        text = f"changed{_manifest_summary_suffix(payload, payload.object)}"
+    elif payload.object is not UNSET and claim_binding_status_fields(kind, payload.object):
+        text += f"; now{_manifest_summary_suffix(payload, payload.object)}"
     if payload.deletion is None:
         return text
     return f"{text}, being deleted" if text else "is being deleted"

@@ -12,6 +12,9 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 
 MAX_OBJECT_BYTES: Final = 256 << 10
 
+REPORT_KINDS: Final = frozenset({"Event", "PodStatus"})
+"""The kinds that only report on other objects, so their fields are not compared."""
+
 
 class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """An object as the log stores it, in JSON. Copies of a State share it.

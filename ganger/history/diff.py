@@ -10,8 +10,8 @@ def diff_cluster_between(cluster: Cluster, since: Moment, until: Moment | None =
     before = cluster.state_at(since.position)
     if until is not None:
         after, now = cluster.state_at(until.position), until.now
-        return diff_states(before, after, then=since.now, now=now)
+        return diff_states(before, after, then=since.now, now=now, manifests_at=cluster.manifests_at)
     with cluster.lock:
         cluster.refresh()
         now = cluster.clock.now()
-        return diff_states(before, cluster.state, then=since.now, now=now)
+        return diff_states(before, cluster.state, then=since.now, now=now, manifests_at=cluster.manifests_at)

@@ -8,10 +8,11 @@ from typing import NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, find_kind, not_found_error
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, Kind, find_kind, not_found_error
 from ganger.domain.kube.wording import first_few
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -47,10 +48,15 @@ class Excerpt:
     uid: str | None = None
 
     @cached_property
+    def _kind(self) -> Kind | None:
+        """Return the kind of the object; None for a job, whose history includes other objects."""
+        return find_kind(self.ref.kind) or find_recorded_kind(self.ref.kind)
+
+    @cached_property
     def subjects(self) -> list[str]:
         """Return the objects whose events the excerpt includes; empty if the log never had its object."""
         self.cluster.refresh_if_empty()
-        if find_kind(self.ref.kind) is None:
+        if self._kind is None:
             from ganger.history.job_subjects import subjects_of_job
 
             return subjects_of_job(self.cluster, self.ref)
@@ -84,7 +90,7 @@ class Excerpt:
             raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
         if self.subjects:
             return self
-        kind, ref = find_kind(self.ref.kind), self.ref
+        kind, ref = self._kind, self.ref
         if kind is not None:
             raise not_found_error(kind, ref.name)
         raise NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
@@ -101,7 +107,7 @@ class Excerpt:
         return (each for each in self._events_of_any_uid(after, last) if each.position in positions)
 
     def _events_of_any_uid(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
-        log, kind = self.cluster.log, find_kind(self.ref.kind)
+        log, kind = self.cluster.log, self._kind
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {

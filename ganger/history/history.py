@@ -4,7 +4,8 @@ The cost depends on the number of the object's events, not on the length of the 
 """
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
 from itertools import groupby, islice
 from typing import NamedTuple
 
@@ -12,7 +13,6 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
-from ganger.domain.describing.changed_fields import describe_changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.rejection_reasons import GANG_REJECTED, VAGUE_REASONS, message_reasons
 from ganger.domain.errors import CorruptLog
@@ -25,6 +25,7 @@ from ganger.domain.log.events import (
     BindingFailed,
     Event,
     GroupAttempted,
+    NodeUpdated,
     ObjectGone,
     ObjectObserved,
     Payload,
@@ -40,6 +41,7 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_between
+from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
@@ -65,11 +67,17 @@ class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     type: str
     summary: str
     """What happened, in one line."""
+    writer: str | None = None
+    """Who made the change. None if that is unknown, or if its fields have different writers."""
     actor: str
     cause: int | None
     batch: int
     subjects: tuple[str, ...]
     payload: msgspec.Raw
+
+    @property
+    def summary_with_writer(self) -> str:
+        return f"{self.summary} (by {self.writer})" if self.writer else self.summary
 
 
 def object_history(
@@ -113,7 +121,7 @@ def recording_gap_entries(
     since = max(first.at - _CATCH_UP_US, since or 0)
     for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
         summary = ". ".join(summarize_event(each.gap, subject) for each in gaps)
-        yield msgspec.structs.replace(_build_entry(stored, subject, cluster.event, {}, {}), summary=summary)
+        yield _build_entry(stored, summary)
 
 
 def to_history_entries(
@@ -121,41 +129,57 @@ def to_history_entries(
     subject: str,
     event_at: Callable[[int], Event],
     cluster: Cluster | None = None,
+    earlier: EarlierEvents | None = None,
 ) -> Iterator[HistoryEntry]:
     """Convert stored log events to the history entries of one object.
 
-    Repeats of the same verdict by another scheduler are dropped. The callback `event_at` reads the event at a
-    log position; `cluster` is used to look up preemptors, and the reasons of a gang's members.
+    Repeats of the same verdict by another scheduler are dropped, and so are changes of status counters. The
+    callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the reasons
+    of a gang's members, and the object's version before `events`. Without it, `earlier` finds that version.
     """
-    findings: dict[int, GroupAttempted] = {}
-    pods: dict[str, msgspec.Raw] = {}
+    findings_at = cache(lambda position: require_attempt_payload(event_at(position)))
+    versions = ObjectVersions(
+        subject, earlier if cluster is None else partial(earlier_events_in, cluster.log)
+    )
     last_verdicts: dict[tuple[str, str], tuple[str, str]] = {}
     changes = None
     for stored in events:
-        if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
-            # It loads the readers of all jobs.
-            from ganger.history.read_object_changes import ObservedChangeDescriber
+        event = EVENT_READER.decode_event(stored.type, stored.line)
+        payload = event.payload
+        fields = versions.compare(payload, stored.position)
+        match payload:
+            case ObjectObserved() | ObjectGone():
+                # It loads the readers of all jobs.
+                from ganger.history.read_object_changes import ObservedChangeDescriber
 
-            changes = changes or ObservedChangeDescriber(subject, cluster)
-            change = changes.describe(EVENT_READER.decode_event(stored.type, stored.line).payload, stored)
-            assert change is not None
-            yield msgspec.structs.replace(
-                _build_entry(stored, subject, event_at, {}, {}), summary=change.text
-            )
-            continue
-        if stored.type == VerdictObserved.__name__:
-            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
-            assert isinstance(verdict, VerdictObserved)
-            about, words = (verdict.subject, verdict.condition), (verdict.status, verdict.message)
-            if last_verdicts.get(about) == words:
-                continue
-            last_verdicts[about] = words
-            if cluster is not None and verdict.subject == subject:
-                entry = _build_entry(stored, subject, event_at, findings, pods)
-                suffix = _member_reason_suffix(cluster.log, stored, verdict)
-                yield msgspec.structs.replace(entry, summary=entry.summary + suffix)
-                continue
-        yield _build_entry(stored, subject, event_at, findings, pods)
+                changes = changes or ObservedChangeDescriber(subject, cluster)
+                change = changes.describe(payload, stored, fields)
+                assert change is not None
+                summary = "" if change.is_noise else change.text
+            case VerdictObserved():
+                summary = _summarize_verdict(payload, subject, last_verdicts)
+                if summary and cluster is not None and payload.subject == subject:
+                    summary += _member_reason_suffix(cluster.log, stored, payload)
+            case NodeUpdated(deletion=None) if fields == []:
+                summary = ""
+            case GroupAttempted(same_as=int(position)):
+                summary = summarize_event(payload, subject, findings_at(position))
+            case _:
+                summary = summarize_event(payload, subject, changed=fields or ()) or "changed"
+        if summary:
+            yield _build_entry(stored, summary, sole_writer(event, fields))
+
+
+def _summarize_verdict(
+    verdict: VerdictObserved, subject: str, last_verdicts: dict[tuple[str, str], tuple[str, str]]
+) -> str:
+    """Describe a verdict and note it in `last_verdicts`; return "" if it repeats the last verdict."""
+    about = (verdict.subject, verdict.condition)
+    words = (verdict.status, verdict.message)
+    if last_verdicts.get(about) == words:
+        return ""
+    last_verdicts[about] = words
+    return summarize_event(verdict, subject)
 
 
 def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictObserved) -> str:
@@ -302,48 +326,20 @@ def decode_attempt_or_advice(stored: StoredEvent) -> GroupAttempted | Advised:
     return decode_advice(stored) if stored.type == ADVISED else decode_attempt(stored)
 
 
-def _build_entry(
-    stored: StoredEvent,
-    subject: str,
-    event_at: Callable[[int], Event],
-    findings: dict[int, GroupAttempted],
-    pods: dict[str, msgspec.Raw],
-) -> HistoryEntry:
-    """Build the history entry for a stored event.
-
-    Updates two caches: `findings` (scheduling attempts by position) and `pods` (each Pod's last manifest).
-    """
+def _build_entry(stored: StoredEvent, summary: str, writer: str | None = None) -> HistoryEntry:
     envelope = decode_line(stored.line)
-    payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-    original = None
-    if isinstance(payload, GroupAttempted) and payload.same_as is not None:
-        original = findings.get(payload.same_as)
-        if original is None:
-            original = findings[payload.same_as] = require_attempt_payload(event_at(payload.same_as))
-    changed: Sequence[str] = ()
-    if isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET:
-        if payload.key in pods:
-            changed = tuple(describe_changed_fields(pods[payload.key], payload.object))
-        pods[payload.key] = payload.object
-    elif isinstance(payload, PodPlaced) and payload.pod in pods:
-        pods[payload.pod] = _with_node_name(pods[payload.pod], payload.node)
     return HistoryEntry(
         position=stored.position,
         at=rfc3339_micro(stored.at),
         type=stored.type,
-        summary=summarize_event(payload, subject, original, changed),
+        summary=summary,
+        writer=writer,
         actor=envelope.actor,
         cause=envelope.cause,
         batch=envelope.batch,
         subjects=envelope.subjects,
         payload=envelope.payload,
     )
-
-
-def _with_node_name(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
-    pod = msgspec.json.decode(manifest)
-    pod["spec"]["nodeName"] = node
-    return msgspec.Raw(msgspec.json.encode(pod))
 
 
 def require_attempt_payload(event: Event) -> GroupAttempted:

@@ -6,12 +6,14 @@ The log has each version of such an object. What changed follows from the versio
 import enum
 import re
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.describing.change_words import describe_fields, format_value
+from ganger.domain.findings.changes import FieldChange
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Audience, Phrase, Ref, join_phrases, refs_in
 from ganger.domain.kube.kinds import find_kind
@@ -222,13 +224,15 @@ def _job_by_uid_in_state(state: State, uid: str) -> Ref | None:
 
 
 _NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
+_FIELDS_OF_STEPS: Final = ("suspend", "replicas", "parallelism")
+"""The fields whose change a step such as `suspended` or `wants 4 Pods` already tells."""
 
 
 class ObservedChange(NamedTuple):
     """A one-line description of a change to a job, a Kubernetes Event or a Pod status.
 
     `holds` is True if the change can block the job. `said` is a key for merging repeated changes, also across
-    Pods; it is empty for lifecycle steps such as a suspension.
+    Pods; it is empty for lifecycle steps such as a suspension. `is_noise` is True if only counters changed.
     """
 
     text: str
@@ -236,6 +240,7 @@ class ObservedChange(NamedTuple):
     said: tuple[str, ...] = ()
     turn: LifecycleChange | None = None
     preemptors: tuple[Ref, ...] = ()
+    is_noise: bool = False
 
 
 class ObservedChangeDescriber:
@@ -252,8 +257,13 @@ class ObservedChangeDescriber:
         self._deleted_uids: set[str] = set()
         """A late Event about such a Pod implies nothing of another Pod with its name."""
 
-    def describe(self, payload: Payload, stored: StoredEvent) -> ObservedChange | None:
-        """Describe a log event about a job, Kubernetes Event or Pod status; None for other events."""
+    def describe(
+        self, payload: Payload, stored: StoredEvent, fields: Sequence[FieldChange] | None = None
+    ) -> ObservedChange | None:
+        """Describe a log event about a job, Kubernetes Event or Pod status; None for other events.
+
+        `fields` are those that the event changes; None if the version before is not known.
+        """
         if isinstance(payload, PodDeleted):
             self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
@@ -288,15 +298,25 @@ class ObservedChangeDescriber:
             return ObservedChange(
                 text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told]))
             )
-        change = self._describe_job_change(payload, manifest, stored.position)
+        change = self._describe_job_change(payload, manifest, stored.position, fields)
         return change._replace(text=f"{self._format_ref(ref)} {change.text}")
 
     def _describe_job_change(
-        self, seen: ObjectObserved, manifest: Mapping[str, Any], position: int
+        self,
+        seen: ObjectObserved,
+        manifest: Mapping[str, Any],
+        position: int,
+        fields: Sequence[FieldChange] | None,
     ) -> ObservedChange:
-        changed = ObservedChange("changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR)
+        changed = ObservedChange(
+            "changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR, is_noise=fields == []
+        )
+        if fields:
+            changed = ObservedChange(describe_fields(seen.kind, fields))
         if (reader := self._declared.reader_at(position, seen.kind)) is None:
-            return changed
+            is_asked = f"{seen.kind.partition('.')[0]}/{seen.key}" == self._asked.subject
+            is_first = is_asked and fields is None and find_kind(self._asked.kind) is None
+            return ObservedChange(_describe_first_version(manifest)) if is_first else changed
         try:
             facts = reader.parse_job(manifest)
         except ValueError as error:
@@ -306,6 +326,8 @@ class ObservedChangeDescriber:
         steps = list(_describe_job_status_changes(before, facts))
         if not steps:
             return changed
+        if others := [field for field in fields or () if field.path[-1] not in _FIELDS_OF_STEPS]:
+            steps.append(describe_fields(seen.kind, others))
         return ObservedChange(
             ", ".join(steps),
             bool(facts.suspended or facts.failed),
@@ -317,6 +339,11 @@ class ObservedChangeDescriber:
 
     def _suffix_naming_other_object(self, ref: Ref) -> str:
         return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._format_ref(ref)}"
+
+
+def _describe_first_version(manifest: Mapping[str, Any]) -> str:
+    spec = manifest.get("spec")
+    return f"first recorded: {format_value(spec)}" if spec else "first recorded"
 
 
 def _describe_job_status_changes(before: JobFacts | None, now: JobFacts) -> Iterator[str]:

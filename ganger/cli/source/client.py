@@ -238,14 +238,22 @@ class Client:
         uid: str | None = None,
     ) -> Iterator[HistoryEntry]:
         """Fetch an object's history page by page, skipping events the server hides. Raises FromServer."""
+        path = f"{_ganger_api_path(kind, namespace, name)}/history"
+
+        def earlier_events(_: str, before: int | None, types: Sequence[str]) -> Iterator[StoredEvent]:
+            while before is not None:
+                query: Query = {"before": str(before), "order": "newest", "type": types}
+                page = self.request("GET", path, _EventPage, query)
+                yield from (_to_stored_event(each) for each in page.items if each.hash != HIDDEN)
+                before = page.next
+
         return to_history_entries(
-            self._iter_events(
-                f"{_ganger_api_path(kind, namespace, name)}/history", since=since, until=until, uid=uid
-            ),
+            self._iter_events(path, since=since, until=until, uid=uid),
             f"{kind}/{namespace}/{name}"
             if isinstance(kind, str)
             else f"{kind.name}/{kind.key_of(namespace, name)}",
             self._event_at,
+            earlier=None if since is None else earlier_events,
         )
 
     def story(

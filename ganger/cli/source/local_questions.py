@@ -154,7 +154,13 @@ class LocalQuestions:
         return excerpt.require_existing()
 
     def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:
+        from ganger.history.lookup.recorded_kinds import find_recorded_kind, find_recorded_object
+
         job = split_name_if_job_kind(target.words)
+        if job is not None and (kind := find_recorded_kind(job.kind or "")):
+            only = target.only or job.namespace is not None
+            namespace = job.namespace or target.namespace
+            return find_recorded_object(self.cluster.log, kind, namespace, job.name, only=only)
         find = (
             find_object if job is None and split_name(target.words).kind is not None else find_job_or_object
         )

@@ -9,6 +9,7 @@ from ganger.cli.source.client import Client
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.history.history import HistoryEntry
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.whatif import WhatIf
@@ -39,7 +40,7 @@ class RemoteQuestions:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
     def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
-        return self._client.history(*_parse_kind_namespace_name(target), **period._asdict())
+        return self._client.history(*_parse_history_target(target), **period._asdict())
 
     def story(
         self,
@@ -53,7 +54,7 @@ class RemoteQuestions:
     ) -> StoryPage:
         query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
         return self._client.story(
-            *_parse_kind_namespace_name(target), query, newest_first=newest_first, limit=limit
+            *_parse_history_target(target), query, newest_first=newest_first, limit=limit
         )
 
     def rejections(
@@ -91,6 +92,12 @@ class RemoteQuestions:
             "allWaiting": asked.all_waiting,
         }
         return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
+
+
+def _parse_history_target(target: NameQuery) -> tuple[Kind | str, str, str]:
+    kind, namespace, name = _parse_kind_namespace_name(target)
+    recorded = find_recorded_kind(kind) if isinstance(kind, str) else None
+    return recorded or kind, namespace, name
 
 
 def _parse_kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:

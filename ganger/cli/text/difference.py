@@ -21,6 +21,11 @@ _CHANGE_SIGNS: dict[str, Cell] = {
     "changed": ("~", "yellow"),
 }
 _MANIFEST = "manifest"
+_STATE_FIELDS = frozenset(
+    {"phase", "nominated", "heldNodes", "scheduled", "evicted", "terminating", "members"}
+    | {"claim", "volume", "selected node", "devices", "reserved for"}
+)
+"""The values that can change without the spec. The descriptions of an object tell its other values."""
 _DEFAULT_VALUES = {("phase", "Pending"), ("priority", "0")}
 """Values that are not printed for an object that was created or deleted."""
 
@@ -85,7 +90,9 @@ def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> li
     for each in changes:
         alike = tuple(field for field in each.fields if field.field not in ("node", _MANIFEST))
         alone = wide or each.group is None
-        grouped.setdefault(each.object if alone else (each.group, each.change, alike), []).append(each)
+        grouped.setdefault(
+            each.object if alone else (each.group, each.change, alike, each.descriptions), []
+        ).append(each)
     return list(grouped.values())
 
 
@@ -101,11 +108,14 @@ def _describe_grouped_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
     if moves:
         yield _describe_node_moves(moves, first.change)
     others = [field for field in first.fields if field.field not in ("node", _MANIFEST)]
+    if first.descriptions:
+        others = [field for field in others if field.field in _STATE_FIELDS]
+    yield from first.descriptions
     for field in others:
         description = _describe_field_change(field, first.change)
         if description is not None:
             yield description
-    if first.change == "changed" and not moves and not others:
+    if first.change == "changed" and not (moves or others or first.descriptions):
         yield "its manifest"
 
 

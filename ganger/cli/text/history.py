@@ -81,7 +81,7 @@ def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:
     cells.append(entry.type)
     if wide:
         cells += [entry.actor, "" if entry.cause is None else str(entry.cause)]
-    return [*cells, _coloured_summary_cell(entry.summary)]
+    return [*cells, _coloured_summary_cell(entry.summary_with_writer)]
 
 
 def _coloured_summary_cell(summary: str) -> Cell:

@@ -21,6 +21,7 @@ from ganger.domain.describing.event_summaries import (
     describe_attempt_result,
     summarize_event,
 )
+from ganger.domain.findings.changes import FieldChange
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -32,7 +33,9 @@ from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
+from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.read_object_changes import LifecycleChange, ObservedChange, ObservedChangeDescriber
+from ganger.history.updates import ObjectVersions
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -92,6 +95,7 @@ class EventRun:
     objects: list[tuple[str, int]] = field(default_factory=list)
     spared: set[tuple[str, int]] = field(default_factory=set)
     pod_changes: list[PodChange] = field(default_factory=list)
+    changed_fields: list[FieldChange] = field(default_factory=list)
 
     def add(self, stored: StoredEvent, payload: ev.Payload, about: tuple[str, int]) -> None:
         self.last = stored
@@ -232,6 +236,8 @@ class EventRun:
         if isinstance(first, ev.GroupAttempted):
             assert self.found is not None
             return _describe_attempt(first, self.found, subject)
+        if len(set(self.objects)) == 1 and self.changed_fields:
+            return summarize_event(self.payloads[-1], subject, changed=self.changed_fields)
         if len(set(self.objects)) == 1 and self.is_described_by_count and len(self.payloads) > 1:
             return summarize_event(self.payloads[-1], subject)
         if len(self.payloads) == 1 or not (self.is_described_by_count or isinstance(first, ev.BindingFailed)):
@@ -303,6 +309,8 @@ def group_into_runs(
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
     evicted_in: dict[tuple[str, int], EventRun] = {}
     created = Counter[str]()
+    versions = ObjectVersions(subject, None)
+    is_only_recorded = find_recorded_kind(Ref.parse(subject).kind) is not None
     last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
         payload, batch = (
@@ -316,7 +324,12 @@ def group_into_runs(
         findings = None
         if isinstance(payload, ev.GroupAttempted):
             findings = payload if payload.same_as is None else findings_at(payload.same_as)
-        change, about = changes.describe(payload, stored), _main_subject_of(payload)
+        about = _main_subject_of(payload)
+        has_fields = is_only_recorded or isinstance(payload, ev.Added | ev.Updated)
+        changed = versions.compare(payload, stored.position) if has_fields else None
+        change = changes.describe(payload, stored, changed)
+        if change is not None and change.is_noise:
+            continue
         source, result = _source_and_result_keys(payload, findings, change)
         earlier, alike = (
             in_row.get(source),
@@ -338,6 +351,7 @@ def group_into_runs(
             runs.append(run)
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
         run.add(stored, payload, (about, created[about]))
+        run.changed_fields += changed or ()
         _track_cancelled_eviction(run, evicted_in)
         if batch == run.batch:
             run.settled = stored.position

@@ -10,7 +10,7 @@ from ganger.domain.describing.change_words import describe_changes, describe_fie
 from ganger.domain.describing.field_changes import changed_fields, undo_field, value_at
 from ganger.domain.findings.changes import Action, Change, FieldChange
 from ganger.domain.findings.phrase import Audience, Ref
-from tests.support.suite.rounds import rounds
+from support.suite.rounds import rounds
 
 QUEUE = "ClusterQueue.kueue.x-k8s.io"
 TAINT = {"key": "repair", "effect": "NoExecute"}
@@ -60,6 +60,7 @@ def _queue(**quotas):
         (QUEUE, _queue(a=8, b=8), _queue(b=8), "lost the flavor a"),
         (QUEUE, _spec(namespaceSelector={}), {}, "lost spec.namespaceSelector, which was {}"),
         (QUEUE, {}, _spec(stopPolicy="Hold"), "got spec.stopPolicy: Hold"),
+        ("Pod", _spec(schedulingGates=[{"name": "quota"}]), {}, "lost the scheduling gate quota"),
         ("PriorityClass", {"value": 0}, {"value": 5}, "changed value from 0 to 5"),
     ],
 )

@@ -5,7 +5,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.describing.changed_fields import describe_changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
@@ -353,14 +352,6 @@ def test_each_log_event_type_has_the_expected_one_line_summary(
     payload: ev.Payload, subject: str, expected: str
 ) -> None:
     assert summarize_event(payload, subject) == expected
-
-
-def test_changed_fields_lists_added_changed_and_removed_paths() -> None:
-    before = pod("a", schedulingGates=[{"name": "quota"}], priority=1)
-    after = pod("a", priority=2, nodeName="n1")
-    after["metadata"]["resourceVersion"] = "7"
-    changed = list(describe_changed_fields(raw(before), raw(after)))
-    assert changed == ["spec.nodeName added", "spec.priority changed", "spec.schedulingGates removed"]
 
 
 def test_every_type_of_event_has_a_case() -> None:

@@ -216,7 +216,7 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
     assert summary == "started at once, and has run for at least 4m; for 2m, only some of its Pods had nodes"
-    assert rows[-1] == "changed: gang, minCount 1"
+    assert rows[-1] == "went from a minCount of 2 to 1"
 
 
 def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):

@@ -1,27 +1,9 @@
-"""Describes the fields of an object that a change touches."""
-
-from collections.abc import Iterator
-from typing import Any, Final
+"""Describes what a volume or a claim is bound to."""
 
 import msgspec
 
 from ganger.domain.devices.resource_claims import parse_resource_claim
 from ganger.domain.volumes.facts import parse_persistent_volume, parse_volume_claim
-
-_PARTS: Final = ("metadata", "spec")
-_IGNORED_FIELDS: Final = frozenset({"generation", "managedFields", "resourceVersion"})
-"""Fields that follow from the other changes."""
-
-
-def describe_changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
-    """Yield a text such as `spec.schedulingGates removed` for each changed metadata or spec field."""
-    old, new = (msgspec.json.decode(manifest, type=dict[str, Any]) for manifest in (before, after))
-    for part in _PARTS:
-        had, has = old.get(part) or {}, new.get(part) or {}
-        for name in sorted((had.keys() | has.keys()) - _IGNORED_FIELDS):
-            if had.get(name) != has.get(name):
-                verb = "added" if not had.get(name) else "changed" if has.get(name) else "removed"
-                yield f"{part}.{name} {verb}"
 
 
 def claim_binding_status_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:

@@ -1,0 +1,46 @@
+"""Finds the recorded objects that are neither jobs nor served by ganger, such as quotas and queues."""
+
+from functools import cache
+
+from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import Kind, find_kind
+from ganger.history.lookup.find import found_in_namespaces_text
+from ganger.store.log import PAGE, EventLog
+
+
+def find_recorded_kind(text: str) -> Kind | None:
+    """Look up such a kind by a name that kubectl accepts, with or without its API group."""
+    name, _, group = text.lower().partition(".")
+    if find_kind(name) is not None:
+        return None
+    kinds = (kind for kind in _kinds_other_than_jobs() if group in ("", kind.group))
+    return next((kind for kind in kinds if name in (kind.singular, kind.plural, *kind.short)), None)
+
+
+@cache
+def _kinds_other_than_jobs() -> list[Kind]:
+    # These load the readers of all jobs, which the history of a Pod or a node does not need.
+    from ganger.domain.workloads.jobs.job_kind import JOB_KIND
+    from ganger.domain.workloads.jobs.registry import READER_OF
+    from ganger.domain.workloads.read_kinds.published_policy import LEASE
+    from ganger.domain.workloads.registry import READ_KINDS
+
+    return [each.kind for each in (*READ_KINDS, JOB_KIND, LEASE) if each.name not in READER_OF]
+
+
+def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *, only: bool) -> Ref:
+    """Return the object in `namespace`, or, unless `only` is set, in the one namespace that has had it.
+
+    Raises NotFound if only other namespaces have had it, and none of them is chosen.
+    """
+    if not kind.namespaced:
+        return Ref(kind.name, "", name)
+    keys = (key.partition("/") for key in log.search_object_keys(kind.name, name, page=PAGE))
+    homes = sorted({home for home, _, found in keys if found == name})
+    if namespace in homes or not homes:
+        return Ref(kind.name, namespace, name)
+    if len(homes) == 1 and not only:
+        return Ref(kind.name, homes[0], name)
+    message = f'{kind.resource} "{name}" not found; {found_in_namespaces_text(homes)}'
+    raise NotFound(message, name=name, group=kind.group, kind=kind.plural)
