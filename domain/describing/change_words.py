@@ -121,8 +121,10 @@ def describe_field(kind: str, field: FieldChange) -> str:
     match field.path:
         case ("metadata", "labels", str(key)):
             return _describe_entry("label", field, f"{key}={field.before}", f"{key}={field.after}")
-        case ("metadata", "deletionTimestamp") if field.before is None:
-            return "was marked for deletion"
+        case ("metadata", "deletionTimestamp") if field.after is not None:
+            return (
+                "was marked for deletion" if field.before is None else "got a new deadline for its deletion"
+            )
         case (*_, "gang", "minCount" | "minGroupCount" as minimum):
             return f"went from a {minimum} of {before} to {after}"
         case ("spec", "hard", str(resource)):

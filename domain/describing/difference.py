@@ -19,7 +19,6 @@ from ganger.domain.describing.change_words import (
 from ganger.domain.describing.claim_bindings import claim_binding_status_fields
 from ganger.domain.describing.field_changes import changed_fields
 from ganger.domain.describing.figures import LogMoment
-from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339_micro
@@ -185,15 +184,17 @@ def _diff_read_objects(before: State, after: State) -> Iterator[ObjectChange]:
         old = before.read_objects.get(kind, {})
         new = after.read_objects.get(kind, {})
         for key in sorted(old.keys() | new.keys()):
-            if change := _diff_read_object(kind, key, old.get(key), new.get(key)):
+            change = _diff_read_object(kind, key, old.get(key), new.get(key))
+            # The gang of another scheduler comes and goes with its PodGroup, and has a row already.
+            is_gang = kind.startswith(f"{POD_GROUP}.") and (key in before.groups or key in after.groups)
+            if change is not None and (change.descriptions or not is_gang):
                 yield change
 
 
 def _diff_read_object(
     kind: str, key: str, old: ReadObject | None, new: ReadObject | None
 ) -> ObjectChange | None:
-    name = kind.partition(".")[0]
-    subject = f"{kind if find_kind(name) else name}/{key}"  # Kueue's Workload is not that of Kubernetes
+    subject = f"{kind.partition('.')[0]}/{key}"
     if old is None or new is None:
         return ObjectChange(object=subject, change="created" if old is None else "deleted", fields=())
     fields = [] if old.body == new.body else changed_fields(kind, old.manifest, new.manifest)

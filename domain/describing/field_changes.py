@@ -11,6 +11,7 @@ from typing import Any, Final
 from ganger.domain.findings.changes import FieldChange, FieldPath, ListItem
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.state.wanted_pods import SUMMARY
 
 INDEX: Final = "#"
 """The name in the identity of an item that only its place in the list identifies."""
@@ -29,6 +30,7 @@ _TEXT_MAPS: Final = frozenset({"labels", "annotations", "nodeLabels", "nodeSelec
 _COLLECTIONS: Final = _AMOUNT_MAPS | _TEXT_MAPS | {"metadata", "spec", "status", "resources"}
 """The maps that mean the same when empty and when absent, unlike `namespaceSelector: {}` or `basic: {}`."""
 
+_UNCOMPARED_PARTS: Final = ("apiVersion", "kind", SUMMARY)
 _COMPARED_METADATA: Final = ("labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp")
 _COMPARED_STATUS: Final = {
     "Node": ("allocatable", "capacity", "conditions"),
@@ -49,7 +51,7 @@ def changed_fields(kind: str, before: Mapping[str, Any], after: Mapping[str, Any
 
 
 def _compared_fields(kind: str, manifest: Mapping[str, Any]) -> Any:
-    compared = {name: value for name, value in manifest.items() if name not in ("apiVersion", "kind")}
+    compared = {name: value for name, value in manifest.items() if name not in _UNCOMPARED_PARTS}
     for part, names in (("metadata", _COMPARED_METADATA), ("status", _COMPARED_STATUS.get(kind, ()))):
         compared[part] = {name: _part_at(manifest.get(part), name) for name in names}
     return _without_noise("", compared)

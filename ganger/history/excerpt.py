@@ -48,7 +48,7 @@ class Excerpt:
     uid: str | None = None
 
     @cached_property
-    def _kind(self) -> Kind | None:
+    def kind(self) -> Kind | None:
         """Return the kind of the object; None for a job, whose history includes other objects."""
         return find_kind(self.ref.kind) or find_recorded_kind(self.ref.kind)
 
@@ -56,7 +56,7 @@ class Excerpt:
     def subjects(self) -> list[str]:
         """Return the objects whose events the excerpt includes; empty if the log never had its object."""
         self.cluster.refresh_if_empty()
-        if self._kind is None:
+        if self.kind is None:
             from ganger.history.job_subjects import subjects_of_job
 
             return subjects_of_job(self.cluster, self.ref)
@@ -90,7 +90,7 @@ class Excerpt:
             raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
         if self.subjects:
             return self
-        kind, ref = self._kind, self.ref
+        kind, ref = self.kind, self.ref
         if kind is not None:
             raise not_found_error(kind, ref.name)
         raise NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
@@ -107,7 +107,7 @@ class Excerpt:
         return (each for each in self._events_of_any_uid(after, last) if each.position in positions)
 
     def _events_of_any_uid(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
-        log, kind = self.cluster.log, self._kind
+        log, kind = self.cluster.log, self.kind
         if kind is not None:
             return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {

@@ -134,8 +134,9 @@ def to_history_entries(
     """Convert stored log events to the history entries of one object.
 
     Repeats of the same verdict by another scheduler are dropped, and so are changes of status counters. The
-    callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the reasons
-    of a gang's members, and the object's version before `events`. Without it, `earlier` finds that version.
+    callback `event_at` reads the event at a log position. `cluster` is used to look up preemptors, the
+    reasons of a gang's members, and the object's version before `events`. Without a cluster, `earlier` finds
+    that version.
     """
     findings_at = cache(lambda position: require_attempt_payload(event_at(position)))
     versions = ObjectVersions(

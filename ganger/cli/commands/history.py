@@ -62,6 +62,7 @@ def command(
     """Print all events and scheduling attempts of an object.
 
     Deleted objects keep their history. The history of a job, such as job/llama, includes its Pods and groups.
+    Every recorded kind has a history, such as resourcequota/gpus; changes of status counters are left out.
     `-o wide` adds the actor and cause of each event, or the details of --story. `-o json` prints the stored
     events.
     """

@@ -55,7 +55,7 @@ class PastJob:
         if events[0].position not in self._steps:
             self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
             runs = self._runs_of(life, events[0].position)
-            if find_kind(kind) is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
+            if excerpt.kind is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
                 is_cut = (
                     excerpt.last_position == events[-1].position
                     and excerpt.last_position < excerpt.cluster.log.head().position

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Collection, Iterator
 
 from ganger.domain.findings.phrase import Audience, always_visible
-from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.history.excerpt import Excerpt
@@ -79,7 +78,7 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
 
 def _story_summary(past: PastJob) -> str | None:
     lives, kind = past.excerpt.object_lifetimes, past.excerpt.ref.kind
-    if not lives or not (find_kind(kind) is None or kind in SCHEDULED_KINDS):
+    if not lives or not (past.excerpt.kind is None or kind in SCHEDULED_KINDS):
         return None
     runs, steps = past.runs_and_steps_of(lives[-1], 0)
     periods = periods_of(lives[-1], runs, steps, past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS)

@@ -41,7 +41,7 @@ LOGS = sorted(FOLDER.glob("*/*.audit.jsonl"))
 CLOUDS = sorted((FOLDER / "clouds").iterdir())
 GKE = [path for path in CLOUDS if path.name.startswith("gke-")]
 
-MARKED_DELETED = "changed (metadata.deletionGracePeriodSeconds removed, metadata.deletionTimestamp changed)"
+MARKED_DELETED = "got a new deadline for its deletion"
 
 NO_STATUS = (
     "no status updates in this log: what the scheduler said of Pods is unknown,"
