@@ -127,6 +127,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 
     `condition` is what must be true of the job, and only its owner knows: `other nodes will do`.
     `drops_absent_label` means that it removes a selector which no node matches.
+    `undoes_change` means that it takes back what stops the job; `node_users` use those nodes now.
     A wait `is_open_ended` if other waiting jobs can come first, so that no test shows when it ends.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
@@ -154,6 +155,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     is_exact_repair: bool = False
     misplaces: bool = False
     drops_absent_label: bool = False
+    undoes_change: bool = False
+    node_users: tuple[Ref, ...] = ()
     suspends: bool = False
     then_waits: bool = False
     is_open_ended: bool = False

@@ -24,6 +24,8 @@ _SHRINKING_KINDS: Final = (*FEWER_MEMBERS_KINDS, Fix.LOWER_REQUEST)
 def harm_of(remedy: Remedy) -> Harm:
     """Return how disruptive a remedy is, not counting the Pods that it stops."""
     harm = max(remedy.kind.harm, Harm.WRONG_HARDWARE) if remedy.misplaces else remedy.kind.harm
+    if remedy.undoes_change and harm < Harm.WRONG_HARDWARE:
+        return min(harm, Harm.NOTHING)
     if harm not in (Harm.AS_MEANT, Harm.GIVES_UP) and any(
         isinstance(e, RecreateObjects) for e in remedy.edits
     ):
@@ -50,6 +52,7 @@ def ranked_remedies(findings: Sequence[Finding], *, needs_repair: bool = False) 
                 harm = Harm.WRONG_HARDWARE  # the job may be meant for a pool that is scaled to zero
             shrinks = FEWER_MEMBERS_KINDS if needs_repair else _SHRINKING_KINDS
             gives_up = harm is Harm.GIVES_UP or (needs_repair and each.kind is Fix.DROP_GROUPS)
+            gives_up |= each.undoes_change
             is_detail = each.leaves_job_blocked and each.kind.harm is not Harm.AS_MEANT
             is_detail |= each.misplaces and not each.drops_absent_label
             is_detail |= _stops_work_but_rivals_gain(each)
@@ -75,7 +78,7 @@ def _harm_as_repair(finding: Finding, remedy: Remedy) -> Harm:
     needs_tainted_nodes = finding.code == Code.SCHEDULING_TAINTS or finding.never
     if remedy.kind == Fix.TOLERATE and needs_tainted_nodes and harm_of(remedy) is Harm.RECREATES:
         return Harm.AS_MEANT
-    if _is_bearable_reduction(finding, remedy):
+    if _is_bearable_reduction(finding, remedy) and not remedy.undoes_change:
         return Harm.GIVES_UP
     return harm_of(remedy)
 
@@ -128,5 +131,6 @@ def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[
         sum(each.run_seconds for each in remedy.loses),
         harm,
         not is_tested,
+        not remedy.undoes_change,
         remedy.kind.harm,
     )

@@ -28,11 +28,8 @@ _CONDITION_TAINTS: Final = (
     "node.cloudprovider.kubernetes.io/shutdown",
     "node.cloudprovider.kubernetes.io/uninitialized",
 )
-_LEAVING_NODE_TAINTS: Final = (
-    "ToBeDeletedByClusterAutoscaler",
-    "cloud.google.com/impending-node-termination",
-    "karpenter.sh/disrupted",
-)
+AUTOSCALER_TAINTS: Final = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted")
+_LEAVING_NODE_TAINTS: Final = (*AUTOSCALER_TAINTS, "cloud.google.com/impending-node-termination")
 
 # These patterns match lower-case words with spaces between them. They are compiled on first use.
 _FAULT: Final = (

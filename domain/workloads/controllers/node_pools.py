@@ -26,7 +26,7 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import Distance, Scale
 from ganger.domain.workloads.reporters.karpenter import is_node_initializing
 
 ANY_NUMBER: Final = 10**9
-_POOL_LABEL: Final = "karpenter.sh/nodepool"
+POOL_LABEL: Final = "karpenter.sh/nodepool"
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _CLOUD_LABELS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|amazonaws\.com|azure\.com)/")
@@ -165,7 +165,7 @@ def pools_after_scale_down(state: State) -> tuple[list[NodePool], list[str]]:
     """Return the NodePools as they will be read once their idle nodes are gone, and these nodes."""
     pools, busy = {each.name for each in read_node_pools(state) or ()}, _busy_nodes(state)
     empty = ((name, state.nodes.facts(name)) for name in state.nodes.names() if name not in busy)
-    idle = [name for name, node in empty if node.labels.get(_POOL_LABEL) in pools and not node.unschedulable]
+    idle = [name for name, node in empty if node.labels.get(POOL_LABEL) in pools and not node.unschedulable]
     return _read_node_pools(state, without=set(idle)) or [], idle
 
 
@@ -195,12 +195,12 @@ def _read_node_pool(
 ) -> NodePool:
     name, spec = manifest["metadata"]["name"], ManifestSection(manifest).at("spec")
     template = spec.at("template")
-    labels = {**template.at("metadata", "labels").fields, _POOL_LABEL: name}
+    labels = {**template.at("metadata", "labels").fields, POOL_LABEL: name}
     stated = parse_term(
         {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
     )
     requirements = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
-    own = (node for node in nodes if nodes[node].labels.get(_POOL_LABEL) == name)
+    own = (node for node in nodes if nodes[node].labels.get(POOL_LABEL) == name)
     return NodePool(
         name,
         requirements,

@@ -67,6 +67,8 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
             words[0] += lost + cards
         if final := [(Ref.parse(each.subject),) for each in loses if each.is_final]:
             words.append(audience.render(("ends ", *join_first_few(final), " for good")))
+    if users := remedy.node_users:
+        words.append(audience.render(("now in use by ", *join_first_few((job,) for job in users))))
     if gains := list(filter(audience.sees, remedy.gains)):
         whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.render((Ref.parse(gains[0]),))
         words.append(f"also starts {whom}")

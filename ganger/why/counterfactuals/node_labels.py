@@ -16,7 +16,7 @@ from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
-_DESCRIBES_HARDWARE = re.compile(r"gpu|accelerator|instance|/arch$|/os$")
+DESCRIBES_HARDWARE = re.compile(r"gpu|accelerator|instance|/arch$|/os$")
 _MAX_VALUES = 4
 _PLACEHOLDER_VALUE = "a"
 """The value for a label that no node has yet. Any value is possible."""
@@ -91,7 +91,7 @@ def _missing_labels_remedy(context: SearchContext, labels: Mapping[str, str], na
     if hardware := set(map(_hardware_of, labelled)):
         misdescribes = any(_hardware_of(facts(name)) not in hardware for name in names)
     else:
-        misdescribes = any(map(_DESCRIBES_HARDWARE.search, added))
+        misdescribes = any(map(DESCRIBES_HARDWARE.search, added))
     return replace(label_nodes_remedy(added, names), misplaces=misdescribes)
 
 

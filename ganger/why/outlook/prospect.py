@@ -136,7 +136,7 @@ def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> P
     ends, queued = ends_of_other_jobs(case, main), queued_workload(case)
     likeness = case.job.pods_need_each_other, queued and (queued.workload.queue, queued.workload.priority)
     found = representative_case(case).cached(
-        lambda _: ends.best_prospect(case.ref, lambda copy: _prospect_on(copy.case_of(case), findings)),
+        lambda _: ends.best_prospect(case.ref, lambda copy: prospect_on(copy.case_of(case), findings)),
         (_test_on_copies, main.code, likeness),
     )
     liked = jobs_required_by_affinity(case) if found.outlook is Outlook.STUCK else []
@@ -147,7 +147,7 @@ def _test_on_copies(case: Case, findings: Sequence[Finding], main: Finding) -> P
     from ganger.why.outlook.strict_order import blocking_workload
 
     def prospect_in_queue(copy: LaterCopy) -> Prospect:
-        key = blocking_workload(queued, copy, lambda other: _prospect_on(other, ()).outlook is Outlook.STUCK)
+        key = blocking_workload(queued, copy, lambda other: prospect_on(other, ()).outlook is Outlook.STUCK)
         return found if key is None else Prospect(Outlook.STUCK, None, True, queued.job_of(key))
 
     return ends.best_prospect(case.ref, prospect_in_queue)
@@ -169,7 +169,7 @@ def findings_left(after: Case, before: Sequence[Finding]) -> list[Finding]:
     return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
 
 
-def _prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
+def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
     left = findings_left_for_job_alone(later, before)
     if (cause := next((each for each in left if each.needs_change), None)) is None:
         # A scheduler that names the lack of room which ganger finds has no objection of its own.
@@ -264,7 +264,7 @@ class EndsOfOtherJobs:
             return False
         case, last = self._case, self._copies[-1]
         jobs = filter(self._ends_if_started, self.doubtful_jobs) if self._left is None else self._left
-        tested = {job: _prospect_on(last.case_of(case.for_other_job(job)), ()) for job in jobs}
+        tested = {job: prospect_on(last.case_of(case.for_other_job(job)), ()) for job in jobs}
         self._left = {job: each for job, each in tested.items() if each.outlook is not Outlook.WAITING}
         if started := [job for job in tested if job not in self._left]:
             self._copies.append(last.after_end_of(case, started))

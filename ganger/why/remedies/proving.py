@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
+from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
 from ganger.domain.findings.finding import (
     Effect,
@@ -59,7 +60,7 @@ class RemedyResults(NamedTuple):
 
     `not_tried` names the changes skipped when the search budget ran out. `plugin_error` is set if a broken
     third-party plugin prevented all tests. `failures` describes each search that raised an error.
-    `needs_repair` means that waiting does not help.
+    `needs_repair` means that waiting does not help. `blame` has the changes that stop the job.
     """
 
     findings: list[Finding]
@@ -67,6 +68,7 @@ class RemedyResults(NamedTuple):
     plugin_error: str = ""
     failures: tuple[str, ...] = ()
     needs_repair: bool = False
+    blame: Blame = Blame()
 
     @property
     def remedies(self) -> list[Remedy]:
@@ -138,6 +140,13 @@ class _RemedyTests:
         is_at_zero = not self._case.state.node_records and self._case.state.read_objects.get(NODE_POOL.name)
         if is_at_zero or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings):
             findings = list(map(_without_added_nodes, findings))
+        blame = Blame()
+        if self._needs_repair:
+            with self._skip_search_on_failure("changes to undo"):
+                from ganger.why.blame.search import blame_of
+
+                blame = blame_of(self._case, self._findings, self._budget)
+                findings = self._with_undo_remedy(findings, blame)
         findings = [
             replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
         ]
@@ -149,7 +158,17 @@ class _RemedyTests:
             f"the search for {name} failed with {error}, which is a fault of ganger"
             for name, error in self._budget.failures.items()
         )
-        return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._needs_repair)
+        return RemedyResults(findings, tuple(self._not_tried), "", tuple(failures), self._needs_repair, blame)
+
+    def _with_undo_remedy(self, findings: list[Finding], blame: Blame) -> list[Finding]:
+        """Add the remedy that undoes the blamed changes. Its one test is made even if the budget is spent."""
+        if not blame.changes:
+            return findings
+        from ganger.why.remedies.undo_remedy import undo_remedy, with_undo_remedy
+
+        proposed = undo_remedy(self._case, blame.changes)
+        undo = verify_remedy(self._case, self._findings, proposed, SearchBudget(1))
+        return with_undo_remedy(findings, undo)
 
     @contextmanager
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:

@@ -1,0 +1,177 @@
+"""Chooses the changes of nodes that are worth undoing for a job.
+
+A trial shows only the total: in it, a node that joined makes up for one that left, and a taint hides the
+worth of a label. So each change is first judged by what its own node offers the job.
+"""
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from copy import deepcopy
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.changes import Action, Change
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.node_facts import NodeFacts, node_facts
+from ganger.domain.kube.resources import PODS, to_quantity
+from ganger.domain.kube.taints import AUTOSCALER_TAINTS, PREFER_NO_SCHEDULE, is_taint_tolerated
+from ganger.domain.kube.times import SECOND
+from ganger.domain.nodes.node_columns import NodeColumns
+from ganger.domain.nodes.node_selection import nodes_matching_any_term
+from ganger.domain.nodes.topology_counts import HOSTNAME
+from ganger.domain.scheduling.policies import group_to_try_for
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.node_pools import POOL_LABEL
+from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.counterfactuals.protected_pods import is_daemon_set
+
+_SURGE_US: Final = 3_600 * SECOND
+"""How long before the deletion of a node its replacement may join."""
+
+
+class _JobNeeds:
+    """What the waiting Pods of a job need of a node."""
+
+    def __init__(self, case: Case) -> None:
+        plan = plan_job_with_all_pods(case)
+        self._pod_counts = Counter(pod.spec.shape for pod in plan.pods or case.job.pending)
+        groups = (
+            []
+            if plan.entity is None or plan.entity.is_pod
+            else group_to_try_for(plan.trial.state, plan.entity).walk_groups()
+        )
+        self._topology_keys = sorted(
+            {branch.group.topology_key or HOSTNAME for branch in groups} - {HOSTNAME}
+        )
+
+    def merits_of(self, node: NodeFacts) -> Counter[Hashable]:
+        """Return a number for each need, which is higher the better `node` meets that need."""
+        merits = self._merits_of_its_kind(node)
+        merits["cordon"] = -node.unschedulable
+        for shape in self._pod_counts:
+            for taint in node.taints:
+                if taint.effect != PREFER_NO_SCHEDULE and not is_taint_tolerated(taint, shape.tolerations):
+                    merits[taint] -= 1
+        return merits
+
+    def kind_of(self, node: NodeFacts) -> Hashable:
+        """Return a key that is equal for nodes which can replace each other for this job."""
+        domains = tuple(node.labels.get(key) for key in self._topology_keys)
+        return frozenset(self._merits_of_its_kind(node).items()), domains
+
+    def _merits_of_its_kind(self, node: NodeFacts) -> Counter[Hashable]:
+        merits = Counter[Hashable](key for key in self._topology_keys if key in node.labels)
+        for shape, count in self._pod_counts.items():
+            merits.update(label for label in shape.node_selector if label in node.labels.items())
+            if shape.required is not None:
+                merits[shape] = int(nodes_matching_any_term(NodeColumns((node,)), shape.required)[0])
+            for resource, request in ((PODS, 1), *shape.requests):
+                fitting = int(node.allocatable.get(resource, 0)) // max(int(request), 1)
+                merits[shape, resource] = min(fitting, count)
+        return merits
+
+
+def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Change]:
+    """Return `changes` of nodes without the helpful ones, and without those of nodes that are not missing."""
+    needs = _JobNeeds(case)
+    by_node = changes_by_object(changes)
+    today = current_manifests(case, by_node)
+    replaced = _replaced_nodes(case, needs, changes)
+    kept: list[Change] = []
+    for (kind, name), of_node in by_node.items():
+        manifest = today[kind, name] or of_node[0].manifest
+        if manifest is None or name in replaced or _is_removed_by_autoscaler(case, node_facts(manifest)):
+            continue
+        if of_node[0].action is Action.DELETED:
+            kept.append(of_node[0])
+        kept += _updates_that_did_not_help(needs, manifest, of_node)
+    return kept
+
+
+def _updates_that_did_not_help(
+    needs: _JobNeeds, node: Manifest, changes: Iterable[Change]
+) -> Iterator[Change]:
+    merits = needs.merits_of(node_facts(node))
+    for change in changes:
+        if change.action is not Action.UPDATED or (undone := manifest_without(node, [change])) is None:
+            continue
+        merits_if_undone = needs.merits_of(node_facts(undone))
+        if not merits_if_undone < merits:
+            node, merits = undone, merits_if_undone
+            yield change
+
+
+def _is_removed_by_autoscaler(case: Case, node: NodeFacts) -> bool:
+    """Whether an autoscaler drains the node or has deleted it, and so would bring its like back."""
+    if any(taint.key in AUTOSCALER_TAINTS for taint in node.taints):
+        return True
+    is_of_pool = node.labels.get(POOL_LABEL) in case.state.read_objects.get(NODE_POOL.name, {})
+    return is_of_pool and node.name not in case.state.node_records
+
+
+def _replaced_nodes(case: Case, needs: _JobNeeds, changes: Sequence[Change]) -> set[str]:
+    """Return the deleted nodes for which a like node has joined, later or shortly before."""
+    deletions = {change.ref.name: change for change in changes if change.action is Action.DELETED}
+    if not deletions:
+        return set()
+    creations = {change.ref.name: change for change in changes if change.action is Action.CREATED}
+
+    def kind_of(name: str) -> Hashable:
+        if name in deletions:
+            return needs.kind_of(node_facts(deletions[name].manifest or {}))
+        return needs.kind_of(case.state.nodes.facts(name))
+
+    newcomers: dict[Hashable, list[Change]] = {}
+    for name, creation in creations.items():
+        newcomers.setdefault(kind_of(name), []).append(creation)
+    replaced = set()
+    for name, deletion in deletions.items():
+        alike = newcomers.get(kind_of(name), [])
+        successor = next((each for each in alike if _may_replace(each, deletion, creations.get(name))), None)
+        if successor is not None:
+            alike.remove(successor)
+            replaced.add(name)
+    return replaced
+
+
+def _may_replace(newcomer: Change, deletion: Change, own_creation: Change | None) -> bool:
+    """Whether a node joined in place of a deleted one. Nodes that joined together do not replace each other."""
+    if newcomer.position > deletion.position:
+        return True
+    overlap = deletion.at - newcomer.at
+    return overlap <= _SURGE_US and (own_creation is None or overlap < newcomer.at - own_creation.at)
+
+
+def with_room_for_daemon_sets(case: Case, change: Change) -> Change:
+    """Take from a deleted node what DaemonSets would use if it came back. Other changes stay as they are."""
+    if (change.kind, change.action) != ("Node", Action.DELETED):
+        return change
+    manifest = deepcopy(change.manifest or {})
+    node = node_facts(manifest)
+    daemons = case.cached(_daemon_set_pods_by_node)
+    if not daemons or node.name in daemons:
+        return change
+    others = map(case.state.nodes.facts, case.state.node_records)
+    model = max(others, key=lambda other: len(other.labels.items() & node.labels.items()), default=node)
+    taken = Counter[str]()
+    for pod in daemons.get(model.name, ()):
+        taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
+    for name in taken.keys() & node.allocatable.keys():
+        left = max(int(node.allocatable[name]) - taken[name], 0)
+        manifest["status"]["allocatable"][name] = to_quantity(name, left)
+    return replace(change, manifest=manifest)
+
+
+def _daemon_set_pods_by_node(case: Case) -> dict[str | None, list[Pod]]:
+    pods = list(case.state.bound_pods())
+    manifests = case.manifests_at([pod.manifest for pod in pods])
+    by_node: dict[str | None, list[Pod]] = {}
+    for pod in pods:
+        if is_daemon_set(owning_job_of(manifests[pod.manifest]["metadata"])):
+            by_node.setdefault(pod.node, []).append(pod)
+    return by_node

@@ -1,0 +1,196 @@
+"""Blame by trial: undoes changes, the newest first, until a job that cannot start could start or wait.
+
+The trials run on the copy that the job's outlook uses. An undoing that leaves the job worse off is skipped.
+"""
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.changes import Action, Blame, Change
+from ganger.domain.findings.finding import Finding, Outlook
+from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.history.lasting_changes import read_lasting_changes
+from ganger.why.blame.last_run import changes_since_last_run
+from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
+from ganger.why.blame.undoing import UndoneCopies
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.outlook.prospect import (
+    ends_of_other_jobs,
+    findings_left_for_job_alone,
+    prospect_of,
+    prospect_on,
+)
+from ganger.why.trial.trial import budget_interrupts_cel
+
+_MAX_TRIALS: Final = 400
+_FIRST_BATCHES: Final = 8
+"""Changes can make up for each other within a batch, so the search begins with several batches."""
+_CUT_SHORT: Final = "the search ended before all changes were tested"
+
+
+def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
+    """Return the changes without which a job could start or wait; none unless it cannot start."""
+    if not findings or case.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
+        return Blame()
+    try:
+        logged = read_lasting_changes(case.cluster, case.state, case.now, budget.raise_if_stopped)
+        changes = [*logged.changes, *changes_since_last_run(case)]
+        changes = [change for change in changes if _may_concern(case, change)]
+        if not changes:
+            return Blame(limits=logged.limits)
+        later = ends_of_other_jobs(case, findings[0]).last_copy_with(case.ref).case_of(case)
+        with budget_interrupts_cel(budget):
+            blamed = _BlameSearch(later, findings, changes, budget).run()
+    except BudgetExhausted:
+        return Blame(limits=(_CUT_SHORT,))
+    return Blame(blamed) if blamed else Blame(limits=logged.limits)
+
+
+def _may_concern(case: Case, change: Change) -> bool:
+    """Whether a change is of the cluster, of the job's namespace, or of another service."""
+    if change.action is Action.GREW:
+        return {pod.key for pod in case.job.pods}.isdisjoint(change.pods)
+    return change.ref.namespace in ("", case.ref.namespace)
+
+
+class _Outcome(NamedTuple):
+    """The result of a trial. `obstacles` has a size for each thing that stops the job."""
+
+    can_start: bool
+    obstacles: Counter[Hashable]
+
+
+class _BlameSearch:
+    """One search. It refers to a change by its index in `_changes`, which has the newest first."""
+
+    def __init__(
+        self, later: Case, findings: Sequence[Finding], changes: Sequence[Change], budget: SearchBudget
+    ) -> None:
+        self._findings, self._budget = findings, budget
+        self._changes = sorted(changes, key=lambda change: -change.position)
+        self._candidates = _indexes_worth_undoing(later, self._changes)
+        for index in self._candidates:
+            self._changes[index] = with_room_for_daemon_sets(later, self._changes[index])
+        self._overwritten_by = _overwriting_changes(self._changes)
+        self._copies = UndoneCopies(later, changes)
+        self._outcomes: dict[frozenset[int], _Outcome | None] = {}
+        self._undone = frozenset[int]()
+
+    def run(self) -> tuple[Change, ...]:
+        """Return the changes to blame, the oldest first."""
+        candidates = self._candidates
+        if not candidates or self._can_start(()):
+            return ()
+        size = -(-len(candidates) // _FIRST_BATCHES)
+        for start in range(0, len(candidates), size):
+            self._undo_unless_worse(candidates[start : start + size])
+        self._keep_if_better(sorted(self._undone))
+        needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
+        return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
+
+    def _undo_unless_worse(self, batch: Sequence[int]) -> None:
+        """Undo those of `batch` whose undoing does the job no harm, until it could start."""
+        before = self._outcome(self._undone)
+        if before is None or before.can_start:
+            return
+        after = self._outcome(self._undone.union(batch))
+        if after is not None and after.obstacles <= before.obstacles:
+            self._undone = self._undone.union(batch)
+        elif len(batch) > 1:
+            for half in _halves(batch):
+                self._undo_unless_worse(half)
+        elif after is not None and not after.obstacles > before.obstacles:
+            self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
+
+    def _keep_if_better(self, batch: Sequence[int]) -> None:
+        """Keep the helpful changes of `batch` that were undone while another obstacle hid their worth."""
+        before = self._outcome(self._undone)
+        if before is None or before.can_start:
+            return
+        after = self._outcome(self._undone.difference(batch))
+        if after == before:
+            return
+        if len(batch) > 1:
+            for half in _halves(batch):
+                self._keep_if_better(half)
+        elif after is not None and after.obstacles < before.obstacles:
+            self._undone = self._undone.difference(batch)
+
+    def _with_overwriting(self, indexes: Iterable[int]) -> frozenset[int]:
+        """Add the later changes that must be undone before those at `indexes` can be."""
+        found = set[int]()
+        for first in indexes:
+            index: int | None = first
+            while index is not None and index not in found:
+                found.add(index)
+                index = self._overwritten_by.get(index)
+        return frozenset(found)
+
+    def _can_start(self, undone: Iterable[int]) -> bool:
+        outcome = self._outcome(undone)
+        return outcome is not None and outcome.can_start
+
+    def _outcome(self, undone: Iterable[int]) -> _Outcome | None:
+        """Return how the job fares without some changes; None if they cannot be undone together."""
+        indexes = self._with_overwriting(undone)
+        if indexes not in self._outcomes:
+            self._budget.raise_if_stopped()
+            if len(self._outcomes) >= _MAX_TRIALS:
+                raise BudgetExhausted
+            case = self._copies.case_without([self._changes[index] for index in sorted(indexes)])
+            self._outcomes[indexes] = None if case is None else _outcome_of(case, self._findings)
+        return self._outcomes[indexes]
+
+
+def _indexes_worth_undoing(later: Case, newest_first: Sequence[Change]) -> list[int]:
+    of_nodes = [change for change in reversed(newest_first) if change.kind == "Node"]
+    chosen = set(map(id, node_changes_worth_undoing(later, of_nodes)))
+    return [
+        index for index, change in enumerate(newest_first) if change.kind != "Node" or id(change) in chosen
+    ]
+
+
+def _halves(batch: Sequence[int]) -> tuple[Sequence[int], Sequence[int]]:
+    middle = len(batch) // 2
+    return batch[:middle], batch[middle:]
+
+
+def _overwriting_changes(newest_first: Sequence[Change]) -> dict[int, int]:
+    """Map the index of an update to that of the field's next change, or else of the object's deletion."""
+    latest: dict[Hashable, int] = {}
+    overwritten_by = {}
+    for index, change in enumerate(newest_first):
+        whole_object = change.kind, change.ref
+        if change.action is Action.DELETED:
+            latest[whole_object] = index
+        elif change.action is Action.UPDATED:
+            field = whole_object, change.fields[0].path
+            if (later := latest.get(field, latest.get(whole_object))) is not None:
+                overwritten_by[index] = later
+            latest[field] = index
+    return overwritten_by
+
+
+def _outcome_of(case: Case, before: Sequence[Finding]) -> _Outcome:
+    obstacles = Counter[Hashable]()
+    for finding in findings_left_for_job_alone(case, before):
+        if finding.needs_change:
+            obstacles |= _obstacles_in(finding)
+    can_start = not obstacles and prospect_on(case, before).outlook is Outlook.WAITING
+    return _Outcome(can_start, obstacles)
+
+
+def _obstacles_in(finding: Finding) -> Counter[Hashable]:
+    """Return how much the job lacks by `finding`; 1 for a cause that has no figures."""
+    shortage = finding.shortage
+    lacking = Counter[Hashable]()
+    if isinstance(shortage, QuotaShortage):
+        for quota in shortage.rows:
+            lacking[quota.owner, quota.flavor, quota.resource] = quota.needed - min(quota.room.values())
+    elif shortage is not None:
+        for row in shortage.rows:
+            lacking[tuple(row.parts), row.unit] += row.needed - min(row.room.values())
+    return +lacking or Counter([finding.code])

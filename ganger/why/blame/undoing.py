@@ -1,0 +1,128 @@
+"""Undoes changes on a copy of the cluster."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import deepcopy
+from typing import Any, Final, TypeAlias
+
+import msgspec
+
+from ganger.domain.admission.configuration.write import dump_configuration
+from ganger.domain.describing.field_changes import undo_field
+from ganger.domain.errors import Refused
+from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change
+from ganger.domain.findings.edits import Configure, Manifest
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.events import PAYLOADS, Payload
+from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
+from ganger.why.blame.last_run import undo_job_changes
+from ganger.why.case.case import Case
+from ganger.why.trial.editing import pod_deleted_event
+from ganger.worker.object_views import record_of
+
+ObjectKey: TypeAlias = tuple[str, str]
+"""The kind and the key of an object."""
+OBJECT_ACTIONS: Final = (Action.CREATED, Action.UPDATED, Action.DELETED)
+
+
+def changes_by_object(changes: Iterable[Change]) -> dict[ObjectKey, list[Change]]:
+    """Group the creations, updates and deletions by their object, each list with the newest first."""
+    by_object = defaultdict(list)
+    for change in sorted(changes, key=lambda change: -change.position):
+        if change.action in OBJECT_ACTIONS:
+            by_object[change.kind, change.ref.key].append(change)
+    return dict(by_object)
+
+
+def manifest_without(manifest: Manifest | None, changes: Iterable[Change]) -> Manifest | None:
+    """Return an object as it would be without `changes`, the newest first. None is an absent object."""
+    manifest = deepcopy(manifest)
+    for change in changes:
+        if change.action is Action.CREATED:
+            manifest = None
+        elif change.action is Action.DELETED:
+            manifest = deepcopy(change.manifest)
+        elif manifest is not None:
+            for field in change.fields:
+                undo_field(manifest, field)
+    return manifest
+
+
+def current_manifests(case: Case, objects: Collection[ObjectKey]) -> dict[ObjectKey, Manifest | None]:
+    """Return each object as it is in `case`; None if it does not exist."""
+    state = case.state
+    records = {each: record for each in objects if (record := record_of(state, *each))}
+    logged = case.manifests_at([record.manifest for record in records.values()])
+    manifests: dict[ObjectKey, Manifest | None] = dict.fromkeys(objects)
+    for kind, key in objects:
+        if kind == SCHEDULER_CONFIGURATION:
+            manifests[kind, key] = dump_configuration(state.config)
+        elif (kind, key) in records:
+            manifests[kind, key] = dict(logged[records[kind, key].manifest])
+        elif (stored := state.read_objects.get(kind, {}).get(key)) is not None:
+            manifests[kind, key] = stored.manifest
+    return manifests
+
+
+class UndoneCopies:
+    """Makes copies of `base` on which some of `changes` are undone.
+
+    Each copy is made from the one before, so it costs only the objects in which the two differ.
+    Admission is skipped: a log may keep too few fields for it, and an immutable field can be undone too.
+    """
+
+    def __init__(self, base: Case, changes: Iterable[Change]) -> None:
+        self._base = base
+        self._today = current_manifests(base, changes_by_object(changes))
+        self._trial = base.trial()
+        self._manifests = dict(self._today)
+        self._undone: dict[ObjectKey, list[Change]] = {}
+
+    def case_without(self, changes: Sequence[Change]) -> Case | None:
+        """Return the job's Case without `changes`; None if the result is not valid."""
+        by_object = changes_by_object(changes)
+        self._restore_objects(by_object)
+        trial = self._trial.fork()
+        added_pods = dict.fromkeys(key for change in changes for key in change.pods)
+        if pods := [trial.state.pods[key] for key in added_pods if key in trial.state.pods]:
+            trial.apply_events(map(pod_deleted_event, pods))
+            trial.release_claims_and_reservations()
+        try:
+            trial.edit(self._configuration_edits(by_object))
+        except Refused:
+            return None
+        case = self._base.in_trial_state(trial)
+        if of_job := [change for change in changes if change.action is Action.RESUBMITTED]:
+            return undo_job_changes(case, of_job)
+        return case
+
+    def _restore_objects(self, wanted: dict[ObjectKey, list[Change]]) -> None:
+        events: list[Payload] = []
+        for kind, key in {**self._undone, **wanted}:
+            changes = wanted.get((kind, key), [])
+            if kind == SCHEDULER_CONFIGURATION or changes == self._undone.get((kind, key)):
+                continue
+            restored = manifest_without(self._today[kind, key], changes)
+            if restored != self._manifests[kind, key]:
+                events.append(_event_that_replaces(kind, key, self._manifests[kind, key], restored))
+                self._manifests[kind, key] = restored
+        self._trial.apply_events(events)
+        self._undone = wanted
+
+    def _configuration_edits(self, by_object: dict[ObjectKey, list[Change]]) -> Iterator[Configure]:
+        for (kind, key), changes in by_object.items():
+            if kind == SCHEDULER_CONFIGURATION:
+                yield Configure(manifest_without(self._today[kind, key], changes) or {})
+
+
+def _event_that_replaces(kind: str, key: str, old: Manifest | None, new: Manifest | None) -> Payload:
+    is_only_read = f"{kind}Added" not in PAYLOADS
+    uid = (old or new or {})["metadata"].get("uid", "")
+    fields: dict[str, Any] = {"key": key}
+    if new is None:
+        fields["uid"] = uid
+        return ObjectGone(kind=kind, **fields) if is_only_read else PAYLOADS[f"{kind}Deleted"](**fields)
+    fields["object"] = msgspec.Raw(canonical_json(new))
+    if is_only_read:
+        return ObjectObserved(kind=kind, uid=uid, **fields)
+    return PAYLOADS[f"{kind}Added" if old is None else f"{kind}Updated"](**fields)

@@ -1,0 +1,270 @@
+"""The remedy that undoes the changes which stop a job. The changes may have been meant, and it says so."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from itertools import chain
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.change_words import field_name
+from ganger.domain.describing.field_changes import undo_field, value_at
+from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath
+from ganger.domain.findings.commands import kubectl_set_field
+from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
+from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
+from ganger.domain.kube.taints import (
+    Taint,
+    format_taint,
+    is_condition_taint,
+    is_safe_to_tolerate,
+    parse_taint,
+)
+from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.why.blame.last_run import job_undo_edits
+from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.edit_commands import kubectl_commands_for
+from ganger.why.case.job_edits import follow_up_step_clause, has_owner
+from ganger.why.checks.awaited.ending_jobs import running_job_of
+from ganger.why.counterfactuals.cordons import uncordon_remedy
+from ganger.why.counterfactuals.node_labels import DESCRIBES_HARDWARE
+from ganger.why.counterfactuals.search_context import combine_remedies
+
+_KINDS_THAT_SHARE_OUT: Final = (
+    "ClusterQueue",
+    "Cohort",
+    "CompositePodGroup",
+    "LocalQueue",
+    "NodePool",
+    "PodGroup",
+    "Queue",
+    "ResourceFlavor",
+    "ResourceQuota",
+)
+"""A change of any other kind, such as a LimitRange or a Namespace, may have been made to protect something."""
+_REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)
+_OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.MOVE_SERVICE)
+"""The kinds of remedy that name a changed object, but do not undo its change."""
+
+
+def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
+    """Return the untested remedy that undoes all of `changes`."""
+    by_object = changes_by_object(changes)
+    today = current_manifests(case, by_object)
+    parts = list(_node_remedies(case, [each for (kind, _), each in by_object.items() if kind == "Node"]))
+    for (kind, key), of_object in by_object.items():
+        if kind != "Node":
+            parts.append(_object_remedy(case, today[kind, key], of_object))
+    parts += _service_remedies([change for change in changes if change.action is Action.GREW])
+    if of_job := [change for change in changes if change.action is Action.RESUBMITTED]:
+        parts.append(_last_run_remedy(case, of_job))
+    remedy = replace(combine_remedies(*parts), undoes_change=True)
+    if all(part.kind in _REPAIRS for part in parts):
+        return remedy
+    these = by_count(len(changes), "that change was", "those changes were")
+    users = _users_of_reassigned_nodes(case, parts)
+    return replace(remedy, condition=f"{these} not meant to last", node_users=users)
+
+
+def with_undo_remedy(findings: Sequence[Finding], undo: Remedy) -> list[Finding]:
+    """Add `undo` to the main finding, unless another tested remedy changes the same objects."""
+
+    def is_equivalent(other: Remedy) -> bool:
+        if undo.kind.includes(Fix.AS_LAST_RUN, Fix.SCALE_BACK) or other.kind.includes(*_OTHER_WAYS):
+            return False
+        return (other.proved or other.then_waits) and set(other.subjects) == set(undo.subjects)
+
+    for index, finding in enumerate(findings):
+        if (known := next(filter(is_equivalent, finding.remedies), None)) is not None:
+            marked = replace(
+                known,
+                undoes_change=True,
+                misplaces=undo.misplaces,
+                condition=known.condition or undo.condition,
+                node_users=undo.node_users,
+            )
+            others = (each for each in finding.remedies if each is not known)
+            return [*findings[:index], replace(finding, remedies=(marked, *others)), *findings[index + 1 :]]
+    return [replace(findings[0], remedies=(undo, *findings[0].remedies)), *findings[1:]]
+
+
+def _undo_edit(changes: Sequence[Change]) -> ChangeObject:
+    """Return the edit that undoes updates of one object, given the newest first."""
+
+    def undo_updates(manifest: Manifest) -> None:
+        for field in chain.from_iterable(change.fields for change in changes):
+            undo_field(manifest, field)
+
+    return ChangeObject(changes[0].kind, changes[0].ref.key, undo_updates)
+
+
+def _changes_by_field(changes: Iterable[Change]) -> dict[FieldPath, list[Change]]:
+    by_field: dict[FieldPath, list[Change]] = {}
+    for change in changes:
+        by_field.setdefault(change.fields[0].path, []).append(change)
+    return by_field
+
+
+def _recreating_edit(changes: Sequence[Change]) -> PutObject:
+    manifest = manifest_without(None, changes) or {}
+    kept = ("name", "namespace", "labels", "annotations")
+    manifest["metadata"] = {name: value for name, value in manifest["metadata"].items() if name in kept}
+    return PutObject(manifest)
+
+
+# Nodes
+
+
+class _NodeStep(NamedTuple):
+    """What to do to some nodes. Their names go between `verb` and `rest`."""
+
+    kind: RemedyKind
+    verb: str
+    rest: str = ""
+    misplaces: bool = False
+
+
+def _node_remedies(case: Case, by_node: Iterable[Sequence[Change]]) -> Iterator[Remedy]:
+    """Yield one remedy for all nodes that need the same step."""
+    steps: dict[_NodeStep, list[tuple[str, Edit]]] = {}
+    for changes in sorted(by_node, key=lambda changes: changes[0].ref):
+        name = changes[0].ref.name
+        if changes[0].action is Action.DELETED:
+            step = _NodeStep(Fix.RESTORE_NODE, "bring back or replace")
+            steps.setdefault(step, []).append((name, _recreating_edit(changes)))
+            continue
+        for of_field in _changes_by_field(changes).values():
+            steps.setdefault(_step_that_undoes(of_field), []).append((name, _undo_edit(of_field)))
+    for step, edits_by_name in steps.items():
+        names = list(dict.fromkeys(name for name, _ in edits_by_name))
+        edits = tuple(edit for _, edit in edits_by_name)
+        if step.kind is Fix.UNCORDON:
+            remedy = uncordon_remedy(names)
+        else:
+            words = f"{step.verb} {by_count(len(names), 'node', 'nodes')} {first_few(names)}{step.rest}"
+            subjects = tuple(f"Node/{name}" for name in names)
+            remedy = Remedy(
+                kind=step.kind, phrase=(words,), edits=edits, subjects=subjects, misplaces=step.misplaces
+            )
+        has_command = step.kind in (Fix.UNCORDON, Fix.LABEL_NODES, Fix.REMOVE_TAINT)
+        yield replace(remedy, commands=kubectl_commands_for(case, remedy.edits) if has_command else ())
+
+
+def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
+    """Return what gives a node's field its old value. `of_field` has the field's changes, the newest first."""
+    old, new = of_field[-1].fields[0].before, of_field[0].fields[0].after
+    path = of_field[0].fields[0].path
+    match path:
+        case ("metadata", "labels", str(key)) if old is None:
+            return _NodeStep(Fix.LABEL_NODES, f"remove the label {key} from")
+        case ("metadata", "labels", str(key)):
+            misdescribes = new is not None and DESCRIBES_HARDWARE.search(key) is not None
+            return _NodeStep(Fix.LABEL_NODES, "label", f" {key}={old} again", misdescribes)
+        case ("spec", "unschedulable"):
+            return _NodeStep(Fix.UNCORDON, "uncordon")
+        case ("spec", "taints", _) if old is None:
+            return _step_that_removes(parse_taint(new))
+        case ("status", "allocatable" | "capacity", str(resource)):
+            return _NodeStep(Fix.REPAIR_NODE, "repair", f", to offer {old} {resource} again")
+        case ("status", *_):
+            return _NodeStep(Fix.REPAIR_NODE, "repair")
+        case _:
+            return _NodeStep(Fix.UNDO, f"undo the change of {field_name(path)} on")
+
+
+def _step_that_removes(taint: Taint) -> _NodeStep:
+    if is_safe_to_tolerate(taint):
+        return _NodeStep(Fix.REMOVE_TAINT, f"remove the taint {format_taint(taint)} from")
+    then = "" if is_condition_taint(taint) else f", then remove the taint {format_taint(taint)}"
+    return _NodeStep(Fix.REPAIR_NODE, "repair", then)
+
+
+def _users_of_reassigned_nodes(case: Case, parts: Iterable[Remedy]) -> tuple[Ref, ...]:
+    """Return the other jobs and services on the nodes that a label or a taint has given another purpose."""
+    nodes = {
+        each for part in parts if part.kind in (Fix.LABEL_NODES, Fix.REMOVE_TAINT) for each in part.subjects
+    }
+    own = {pod.key for pod in case.job.pods}
+    pods = (pod for pod in case.state.bound_pods() if f"Node/{pod.node}" in nodes and pod.key not in own)
+    jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)
+    return tuple(job for job in jobs if job.kind not in ("DaemonSet", "Node"))
+
+
+# Other objects, services, and the job itself
+
+
+def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]) -> Remedy:
+    """Return the remedy that undoes the changes of one object, given the newest first."""
+    kind, ref = changes[0].kind, changes[0].ref
+    restored = manifest_without(today, changes)
+    remedy = partial(Remedy, subjects=(ref.subject,))
+    if restored is None:
+        return remedy(kind=Fix.UNDO_PROTECTION, phrase=("delete ", ref), edits=(DeleteObject(kind, ref.key),))
+    if today is None:
+        return remedy(kind=Fix.UNDO, phrase=("create ", ref, " again"), edits=(_recreating_edit(changes),))
+    if kind == SCHEDULER_CONFIGURATION:
+        words = "undo the change of the scheduler's configuration"
+        return Remedy(kind=Fix.CONFIGURE, phrase=(words,), edits=(Configure(restored),))
+    old_values = {path: value_at(restored, path) for path in _changes_by_field(changes)}
+    is_protection = ref.kind not in _KINDS_THAT_SHARE_OUT or any(
+        "namespaceSelector" in path for path in old_values
+    )
+    return remedy(
+        kind=Fix.UNDO_PROTECTION if is_protection else Fix.UNDO,
+        phrase=join_phrases((_describe_reset(ref, path, old) for path, old in old_values.items()), ", and "),
+        edits=(_undo_edit(changes),),
+        commands=() if is_protection else _reset_commands(case, changes, old_values),
+    )
+
+
+def _describe_reset(ref: Ref, path: FieldPath, old: object) -> Phrase:
+    if old is None:
+        return f"remove {field_name(path)} from ", ref
+    if isinstance(old, dict | list | bool):
+        return f"undo the change of {field_name(path)} of ", ref
+    return f"set {field_name(path)} of ", ref, f" back to {old}"
+
+
+def _reset_commands(
+    case: Case, changes: Sequence[Change], old_values: Mapping[FieldPath, object]
+) -> tuple[str, ...]:
+    """Return commands only for plain values outside lists: a log may lack parts of a list or a map."""
+    kind, ref = changes[0].kind, changes[0].ref
+    if kind in SCHEDULED_KINDS:
+        group = case.state.group_of(ref.subject)
+        is_users_own = group is not None and not has_owner(case, group)
+        return kubectl_commands_for(case, [_undo_edit(changes)]) if is_users_own else ()
+    commands = []
+    for path, old in old_values.items():
+        names = [step for step in path if isinstance(step, str)]
+        if len(names) < len(path) or isinstance(old, dict | list):
+            return ()
+        commands.append(kubectl_set_field(ref, names, old, group=kind.partition(".")[2]))
+    return tuple(commands)
+
+
+def _service_remedies(growths: Sequence[Change]) -> Iterator[Remedy]:
+    """Yield a remedy for each service. It has no command, since `kubectl scale` may end other Pods."""
+    for service in dict.fromkeys(change.ref for change in growths):
+        pods = [key for change in growths if change.ref == service for key in change.pods]
+        yield Remedy(
+            kind=Fix.SCALE_BACK,
+            phrase=(f"move or stop the {count_noun(len(pods), 'new Pod')} of ", service),
+            edits=tuple(DeleteObject("Pod", key) for key in pods),
+            subjects=(service.subject,),
+            evicts=tuple(pods),
+        )
+
+
+def _last_run_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
+    values = by_count(len(changes), "value", "values")
+    step = follow_up_step_clause(case, is_template=True)
+    return Remedy(
+        kind=Fix.AS_LAST_RUN,
+        phrase=("give ", changes[0].ref, f" the {values} of its last run", *step),
+        edits=job_undo_edits(case, changes),
+        subjects=(changes[0].ref.subject,),
+    )
