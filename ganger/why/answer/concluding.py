@@ -58,6 +58,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         not_tried=remedied.not_tried,
         plugin_error=remedied.plugin_error,
         failures=remedied.failures,
+        blame=remedied.blame,
         job=None if case.ref.kind in SCHEDULED_KINDS else job_pod_counts(case),
         started=started,
         outlook=UNSET if prospect is None else prospect.outlook,

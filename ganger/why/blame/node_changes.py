@@ -22,6 +22,7 @@ from ganger.domain.nodes.node_selection import nodes_matching_any_term
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.controllers.node_pools import POOL_LABEL
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -31,7 +32,7 @@ from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.counterfactuals.protected_pods import is_daemon_set
 
 _SURGE_US: Final = 3_600 * SECOND
-"""How long before the deletion of a node its replacement may join."""
+"""How long before the deletion of a node its replacement may join, and how much younger it is at least."""
 
 
 class _JobNeeds:
@@ -81,7 +82,7 @@ def node_changes_worth_undoing(case: Case, changes: Sequence[Change]) -> list[Ch
     needs = _JobNeeds(case)
     by_node = changes_by_object(changes)
     today = current_manifests(case, by_node)
-    replaced = _replaced_nodes(case, needs, changes)
+    replaced = _replaced_nodes(needs, changes)
     kept: list[Change] = []
     for (kind, name), of_node in by_node.items():
         manifest = today[kind, name] or of_node[0].manifest
@@ -114,37 +115,33 @@ def _is_removed_by_autoscaler(case: Case, node: NodeFacts) -> bool:
     return is_of_pool and node.name not in case.state.node_records
 
 
-def _replaced_nodes(case: Case, needs: _JobNeeds, changes: Sequence[Change]) -> set[str]:
+def _replaced_nodes(needs: _JobNeeds, changes: Sequence[Change]) -> set[str]:
     """Return the deleted nodes for which a like node has joined, later or shortly before."""
     deletions = {change.ref.name: change for change in changes if change.action is Action.DELETED}
     if not deletions:
         return set()
-    creations = {change.ref.name: change for change in changes if change.action is Action.CREATED}
-
-    def kind_of(name: str) -> Hashable:
-        if name in deletions:
-            return needs.kind_of(node_facts(deletions[name].manifest or {}))
-        return needs.kind_of(case.state.nodes.facts(name))
-
     newcomers: dict[Hashable, list[Change]] = {}
-    for name, creation in creations.items():
-        newcomers.setdefault(kind_of(name), []).append(creation)
+    for change in changes:
+        if change.action is Action.CREATED:
+            kind = needs.kind_of(node_facts(change.manifest or {}))
+            newcomers.setdefault(kind, []).append(change)
     replaced = set()
     for name, deletion in deletions.items():
-        alike = newcomers.get(kind_of(name), [])
-        successor = next((each for each in alike if _may_replace(each, deletion, creations.get(name))), None)
+        alike = newcomers.get(needs.kind_of(node_facts(deletion.manifest or {})), [])
+        successor = next((each for each in alike if _may_replace(each, deletion)), None)
         if successor is not None:
             alike.remove(successor)
             replaced.add(name)
     return replaced
 
 
-def _may_replace(newcomer: Change, deletion: Change, own_creation: Change | None) -> bool:
-    """Whether a node joined in place of a deleted one. Nodes that joined together do not replace each other."""
+def _may_replace(newcomer: Change, deletion: Change) -> bool:
+    """Whether a node joined in place of a deleted one. One that joined together with it did not."""
     if newcomer.position > deletion.position:
         return True
     overlap = deletion.at - newcomer.at
-    return overlap <= _SURGE_US and (own_creation is None or overlap < newcomer.at - own_creation.at)
+    created = parse_time_or((deletion.manifest or {})["metadata"].get("creationTimestamp"), 0)
+    return overlap <= _SURGE_US < newcomer.at - created
 
 
 def with_room_for_daemon_sets(case: Case, change: Change) -> Change:

@@ -36,7 +36,9 @@ def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> B
     if not findings or case.forked_at is not None or prospect_of(case, findings).outlook is not Outlook.STUCK:
         return Blame()
     try:
-        logged = read_lasting_changes(case.cluster, case.state, case.now, budget.raise_if_stopped)
+        logged = read_lasting_changes(
+            case.cluster, case.state, case.now, budget.raise_if_stopped, case.ref.namespace
+        )
         changes = [*logged.changes, *changes_since_last_run(case)]
         changes = [change for change in changes if _may_concern(case, change)]
         if not changes:

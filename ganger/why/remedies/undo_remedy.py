@@ -44,7 +44,7 @@ _KINDS_THAT_SHARE_OUT: Final = (
     "ResourceFlavor",
     "ResourceQuota",
 )
-"""A change of any other kind, such as a LimitRange or a Namespace, may have been made to protect something."""
+"""A change of any other kind, such as a LimitRange or a Namespace, may protect something."""
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)
 _OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.MOVE_SERVICE)
 """The kinds of remedy that name a changed object, but do not undo its change."""
@@ -154,7 +154,7 @@ def _node_remedies(case: Case, by_node: Iterable[Sequence[Change]]) -> Iterator[
 
 
 def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
-    """Return what gives a node's field its old value. `of_field` has the field's changes, the newest first."""
+    """Return what gives a node's field its old value. `of_field` has its changes, the newest first."""
     old, new = of_field[-1].fields[0].before, of_field[0].fields[0].after
     path = of_field[0].fields[0].path
     match path:
