@@ -64,5 +64,5 @@ def test_history_shows_a_pod_binding_only_once(ganger: Ganger, recorded: EventLo
         writer.write([seen({**placed, "metadata": metadata})], {})
     *_, binding, update = ganger("history", "p").out.splitlines()
     assert binding.endswith("bound to n")
-    assert "metadata.labels" in update
+    assert "got the label a=b" in update
     assert "nodeName" not in update
