@@ -23,6 +23,8 @@ def writer_of(event: Event, field: FieldChange | None) -> str | None:
         return writers.object or None
     if field.after is None and not writers.audited:
         return None  # a removed field has no manager
+    if writers.object and field.path[:1] != ("status",):
+        return writers.object  # the fields of a new object are its creator's
     return _sole_writer(writers.fields, field.path)
 
 

@@ -47,6 +47,7 @@ EXPECTED = [
     ("deleted", None, None),
     ("quota", None, "kubectl-create"),
     ("quota-lowered", FieldChange(("spec", "hard", "cpu"), "32", "16"), "kubectl-patch"),
+    ("service", FieldChange(("spec", "replicas"), None, 1), "kubectl-create"),
     ("scaled", FieldChange(("spec", "replicas"), 1, 3), "kubectl"),
 ]
 
