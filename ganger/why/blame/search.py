@@ -11,6 +11,7 @@ from ganger.domain.findings.changes import Action, Blame, Change
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.history.lasting_changes import read_lasting_changes
+from ganger.why.blame.grown_services import grown_services
 from ganger.why.blame.last_run import changes_since_last_run
 from ganger.why.blame.node_changes import node_changes_worth_undoing, with_room_for_daemon_sets
 from ganger.why.blame.undoing import UndoneCopies
@@ -39,7 +40,8 @@ def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> B
         logged = read_lasting_changes(
             case.cluster, case.state, case.now, budget.raise_if_stopped, case.ref.namespace
         )
-        changes = [*logged.changes, *changes_since_last_run(case)]
+        grown = grown_services(case, budget.raise_if_stopped)
+        changes = [*logged.changes, *grown, *changes_since_last_run(case)]
         changes = [change for change in changes if _may_concern(case, change)]
         if not changes:
             return Blame(limits=logged.limits)
