@@ -1,4 +1,4 @@
-"""Makes the logs of this folder: five clusters in which a job does not start, each for another cause.
+"""Makes the logs of this folder: six clusters in which a job does not start, each for another cause.
 
 `python -m examples.incidents.make [FOLDER]` writes them, here unless another folder is named. Time is
 virtual and uids are counted, so that the bytes are the same each time.
@@ -48,6 +48,10 @@ class Day:
     def apply(self, *manifests: Manifest) -> None:
         """One batch of objects, created or replaced."""
         self._cluster.apply(manifests)
+
+    def apply_as(self, user: str, *manifests: Manifest) -> None:
+        """Apply objects as a user who has signed in."""
+        self._cluster.apply(manifests, actor=f"user:{user}")
 
     def delete(self, kind: str, key: str) -> None:
         """Delete the object `key`, "namespace/name"."""
@@ -139,12 +143,38 @@ def slow_to_end(day: Day) -> None:
     day.at("10:35")
 
 
+def ran_yesterday(day: Day) -> None:
+    """A gang ran at night. Of the day's changes, one takes a node out of its pool."""
+
+    def in_pool(name: str, pool: str, **labels: str) -> Manifest:
+        return node(name, cpu=96, memory="512Gi", gpu=8, labels={"pool": pool, **labels})
+
+    members = [f"nightly-{index}" for index in range(4)]
+    nightly = [manifests.group("nightly", 4, namespace="lab")]
+    nightly += (
+        pod(name, namespace="lab", cpu=32, gpu=8, group="nightly", seconds=HOUR, selector={"pool": "train"})
+        for name in members
+    )
+    day.at("01:00").apply(*(in_pool(f"n{number}", "train") for number in range(4)), in_pool("s0", "serving"))
+    day.at("02:00").apply(*nightly)
+    for name in members:
+        day.at("04:00").delete("Pod", f"lab/{name}")
+    day.at("04:01").delete("PodGroup", "lab/nightly")
+    day.at("09:20").apply_as("jonas", in_pool("n0", "train", driver="570"))
+    day.at("14:00").apply_as("mei", in_pool("n2", "serving"))
+    day.at("15:30").apply_as("jonas", in_pool("n3", "train", driver="570"))
+    day.at("17:45").apply_as("amara", in_pool("s0", "serving") | {"spec": {"unschedulable": True}})
+    day.at("23:00").apply(*nightly)
+    day.at("23:10")
+
+
 INCIDENTS: Mapping[str, Callable[[Day], None]] = {
     "too-few-gpus": too_few_gpus,
     "full-rack": full_rack,
     "part-too-big": part_too_big,
     "forgotten-gate": forgotten_gate,
     "slow-to-end": slow_to_end,
+    "ran-yesterday": ran_yesterday,
 }
 """What happened, by the name of the file and of the cluster in it."""
 

@@ -49,8 +49,9 @@ CAUSES = {
     "part-too-big": ["ray-learner", "16 nvidia.com/gpu"],
     "forgotten-gate": ["finetune-1", "quota.example.com/approved"],
     "slow-to-end": ["batch/backfill-1", "2026-03-02T11:12:00Z"],
+    "ran-yesterday": ["n2", "pool=serving", "mei"],
 }
-"""By incident, what the answer has to name: resource and nodes, rack, leaf, gate, victim."""
+"""By incident, what the answer has to name: resource and nodes, rack, leaf, gate, victim, change."""
 
 
 @pytest.fixture(scope="module")

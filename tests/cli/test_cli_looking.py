@@ -25,6 +25,7 @@ GANGS = {
     "forgotten-gate": "speech/finetune",
     "full-rack": "vision/allreduce",
     "part-too-big": "agents/ray-head",
+    "ran-yesterday": "lab/nightly",
     "slow-to-end": "prod/chat-serving",
     "too-few-gpus": "research/llama-pretrain",
 }
