@@ -25,6 +25,7 @@ from ganger.why.answer.headline import (
     waits_or_may_not_run,
     warnings_not_yet_shown,
 )
+from ganger.why.answer.shown_changes import describe_search_limits
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
 from ganger.why.waiting.overview_items import UnstartedJob
@@ -61,8 +62,8 @@ def _blame_notes(explanation: Explanation) -> Iterator[str]:
     count = len(explanation.changes or ())
     if count > _MAX_CHANGES:
         yield f"`changes` has only the oldest {_MAX_CHANGES} of {count} changes"
-    for limit in explanation.changes_limits or ():
-        yield f"`changes` may be incomplete: {limit}"
+    if limits := describe_search_limits(explanation):
+        yield limits
 
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:

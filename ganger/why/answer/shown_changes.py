@@ -7,7 +7,7 @@ from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.why.answer.explanation import BlamedChange
+from ganger.why.answer.explanation import BlamedChange, Explanation
 
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
@@ -61,7 +61,7 @@ def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
 
 
 class ChangeLine(NamedTuple):
-    """Equal changes, the oldest first."""
+    """Equal changes of one writer, the oldest first."""
 
     changes: Sequence[BlamedChange]
 
@@ -74,20 +74,15 @@ class ChangeLine(NamedTuple):
         return sorted({each.position for each in self.changes if each.position is not None})
 
     @property
-    def writers(self) -> str:
-        """Return `by NAME`; empty if no writer is known."""
-        writers = dict.fromkeys(each.writer for each in self.changes if each.writer)
-        if not writers:
-            return ""
-        are_all_known = all(each.writer for each in self.changes)
-        return f"{'by' if are_all_known else 'partly by'} {first_few(writers)}"
+    def writer(self) -> str | None:
+        return self.changes[0].writer
 
     def describe(self, format_time: Callable[[str], str], *, all_positions: bool = False) -> str:
         """Return `9h ago, by kubectl-label: node n2 … (position 345)`."""
         first = format_time(self.changes[0].time)
         last = format_time(self.changes[-1].time)
         when = first if first == last else f"first {first}, last {last}"
-        lead = ", ".join(filter(None, (when, self.writers)))
+        lead = f"{when}, by {self.writer}" if self.writer else when
         positions = [str(each) for each in self.positions]
         if not positions:
             return f"{lead}: {self.summary}"
@@ -96,7 +91,14 @@ class ChangeLine(NamedTuple):
 
 
 def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
-    by_summary: dict[str, list[BlamedChange]] = {}
+    groups: dict[tuple[str, str | None], list[BlamedChange]] = {}
     for change in changes:
-        by_summary.setdefault(change.summary, []).append(change)
-    return [ChangeLine(equal) for equal in by_summary.values()]
+        groups.setdefault((change.summary, change.writer), []).append(change)
+    return [ChangeLine(equal) for equal in groups.values()]
+
+
+def describe_search_limits(answer: Explanation) -> str:
+    """Say why the search for changes may have missed some; empty if it was complete."""
+    if not answer.changes_limits:
+        return ""
+    return f"ganger may have missed a change: {'; '.join(answer.changes_limits)}"
