@@ -14,7 +14,6 @@ from fastapi.responses import Response
 from pydantic import Field
 
 from ganger.advising.logged_advice import ADVISED, newest_decisions
-from ganger.api.access import PathRight, user_access_of
 from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_of
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, PageRoute, resolve_time_field
@@ -47,8 +46,6 @@ ROWS_PER_PAGE: Final = 25
 
 _MAX_EVENT_BYTES: Final = 8_000
 """A row only links to a larger event, such as one that names the thousand Pods of a gang."""
-
-_LOG_RIGHT: Final = PathRight("get", "/ganger/v1/log")
 
 
 class _Query(FilterQuery):
@@ -103,7 +100,7 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         others = _other_rows(cluster, wanted, after=rejections.next or 0, before=before)
         rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), paging.limit))
     shown = rows[:ROWS_PER_PAGE]
-    may_read_events = user_access_of(request).has_right(_LOG_RIGHT)
+    may_read_events = page.may_read_events()
     answer = page.render(
         "decisions.html",
         title="Decisions",

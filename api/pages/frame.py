@@ -12,7 +12,7 @@ from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.access import user_access_of
+from ganger.api.access import PathRight, user_access_of
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.clusters import get_existing_cluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, PastStateRoute, concurrency_limits_of
@@ -36,6 +36,7 @@ from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_position_time_or_age
+from ganger.why.answer.explanation import BlamedChange
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
@@ -143,6 +144,8 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _nonempty_parameters(request, "at", "level", *_VIEW_PARAMETERS)
         self._values = _base_template_values(request, at) | {"position": state.position, "time": rfc3339(now)}
+        self.blamed_changes: Sequence[BlamedChange] = ()
+        """What the search for remedies has found, for the chart, which is rendered after that search."""
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
         self.names = ObjectLinker(
@@ -158,6 +161,10 @@ class PageFrame:
             self._values["unread"] = summarize_missing_rights(state.observed.lacks)
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
+
+    def may_read_events(self) -> bool:
+        """Return True if the user may follow a link to an event. It can block."""
+        return user_access_of(self._request).has_right(PathRight("get", "/ganger/v1/log"))
 
     def enable_live_updates(self, subjects: Sequence[str]) -> None:
         """Make the browser refresh the page on events about `subjects`; not for the past or a saved file.

@@ -221,7 +221,7 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
 
     def search_remedies() -> dict[str, object]:
         return remedies_template_values(
-            ask(budget=server_search_budget(None, partial(has_disconnected, request))), explanation
+            page, ask(budget=server_search_budget(None, partial(has_disconnected, request))), explanation
         )
 
     parts = [partial(page.render_slow_part, "help.html", search_remedies)] if has_help else []

@@ -19,11 +19,13 @@ from ganger.api.pages.timeline_chart import (
     attempt_marks,
     backlog_chart_view,
     build_chart,
+    change_marks,
     choose_chart_view,
     column_index_of_moment,
     column_start_times,
 )
 from ganger.api.url_parameters import parse_time, pick_aliased_parameter
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.timeline import (
     GangTimeline,
     TimeWindow,
@@ -62,6 +64,10 @@ def _timeline_template_values(
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.clamp(page.moment.now))
+    if page.blamed_changes:
+        oldest = parse_rfc3339(page.blamed_changes[0].time)
+        usual = usual.extended_to(whole.clamp(oldest - (usual.end - oldest) // 10))
+        usual = usual.extended_to(parse_rfc3339(page.blamed_changes[-1].time))
     chosen = _parse_time_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
     starts = column_start_times(window)
@@ -83,6 +89,8 @@ def _timeline_template_values(
             for each in chart.columns
         ],
         "marks": list(attempt_marks(chart, attempts)),
+        "change_marks": list(change_marks(chart, page.blamed_changes)),
+        "may_read_events": bool(page.blamed_changes) and page.may_read_events(),
         "before": [each.position for each in attempts if each.position < page.position],
         "after": [each.position for each in attempts if each.position > page.position],
         "moves": _pan_and_zoom_links(page, window, whole)

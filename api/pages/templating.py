@@ -24,6 +24,7 @@ from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
 from ganger.why.answer.folded_tree import fold_tree
+from ganger.why.answer.shown_changes import change_lines, describe_search_limits
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait_time_and_attempts
 
 STATIC: Final = Path(__file__).with_name("static")
@@ -72,6 +73,8 @@ _environment.filters |= {
     "headline": answer.headline_of,
     "brief": answer.without_side_remarks,
     "caveat": answer.rival_jobs_caveat,
+    "change_lines": change_lines,
+    "search_limits": describe_search_limits,
     "folded_tree": fold_tree,
     "tone": css_tone_of,
     "other_findings": answer.secondary_findings,

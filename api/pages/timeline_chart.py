@@ -1,4 +1,4 @@
-"""The chart of a cluster over time, and the choice of its view. Marks are the attempts of a gang."""
+"""The chart of a cluster over time, and the choice of its view. Marks are attempts and changes."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,6 +29,7 @@ from ganger.report.gpu_time_series import (
 )
 from ganger.report.projection import ProjectionStopped
 from ganger.report.rows import Projection
+from ganger.why.answer.explanation import BlamedChange
 
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""
@@ -55,6 +56,14 @@ class AttemptMark(NamedTuple):
     column: int
     position: int
     outcome: str
+    text: str
+
+
+class ChangeMark(NamedTuple):
+    """A chart marker for the changes in one column that stop a job, with the first change's position."""
+
+    percent: float
+    position: int | None
     text: str
 
 
@@ -138,6 +147,18 @@ def attempt_marks(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[A
         when = format_short_time(last.time, seconds=True)
         text = f"{count_noun(len(tried), 'attempt')}, the last on {when}: {last.outcome}"
         yield AttemptMark(column, last.position, last.outcome, text)
+
+
+def change_marks(chart: Chart, changes: Iterable[BlamedChange]) -> Iterator[ChangeMark]:
+    """Yield one mark for each chart column that has changes. `changes` are in the order of time."""
+    inside = (each for each in changes if chart.starts.start <= parse_rfc3339(each.time) < chart.starts.stop)
+    for column, group in groupby(
+        inside, lambda each: _column_index_at(chart.columns, parse_rfc3339(each.time))
+    ):
+        first, *later = group
+        more = f", and {count_noun(len(later), 'more change')}" if later else ""
+        percent = round(100 * (column + 0.5) / len(chart.columns), 2)
+        yield ChangeMark(percent, first.position, f"{format_short_time(first.time)}: {first.text}{more}")
 
 
 def _format_amount(resource: str, amount: float) -> str:

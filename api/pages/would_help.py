@@ -56,24 +56,26 @@ async def render_remedies_part(
             if each.kind != Fix.WAIT_FOR_JOBS
         ]
         path = f"{object_path(question.kind, question.key)}/whatif"
-        return {**remedies_template_values(found.explanation, shown, linked), "path": path}
+        return {**remedies_template_values(page, found.explanation, shown, linked), "path": path}
 
     return await page.render_slow_part("help.html", search_remedies)
 
 
 def remedies_template_values(
-    answer: Explanation, shown: Explanation, linked: Collection[str] = ()
+    page: PageFrame, answer: Explanation, shown: Explanation, linked: Collection[str] = ()
 ) -> dict[str, object]:
-    """Return the template values of `help.html`, the list of remedies.
+    """Return the template values of `help.html`, and leave the blamed changes in `page` for its chart.
 
     Remedies named in `linked` get a link to their what-if page. If the search for remedies (`answer`) gives
     another headline than the page's explanation (`shown`), the new headline replaces the old.
     """
+    page.blamed_changes = answer.changes or ()
     remedies = remedies_of(answer)
     names = (name if name in linked else "" for name in url_names_of_changes(remedies))
     listed = list(zip(remedies, names, strict=True))
     return {
         "answer": answer,
+        "may_read_events": bool(answer.changes) and page.may_read_events(),
         "corrects_headline": headline_of(answer).line != headline_of(shown).line,
         "first": [(each, name) for each, name in listed if each.level == 1],
         "further": [(each, name) for each, name in listed if each.level > 1],
