@@ -7,16 +7,18 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.ages import format_two_units
-from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.why.answer.shown_changes import change_lines, render_changes
 from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
@@ -55,12 +57,14 @@ def build_story_item(
         details = _join_clauses(words, [audience.render(each) for each in rivals.clauses_naming_jobs()])
         if cause is not None and cause.summary and (step.attempt_count or len(words) > _LONGEST_QUOTE):
             words = ": ".join(filter(None, (shown.refusal_reason, audience.render(cause.summary))))
-        lines = _wait_lines(times, words, rivals, past, audience)
+        waited, *facts = _wait_lines(times, words, rivals, past, audience)
+        lines = [waited, *_blame_lines(past.blame_of_step(step, life), audience), *facts]
     else:
         lines = [words + _repetition_clause(shown, runs, len(times), audience)]
         if unrefused := [wait for each in times for wait in each.unrefused]:
             clauses, main = _describe_waits_without_refusal(unrefused, past, audience)
             lines, findings = [*lines, *clauses], findings or main
+            lines += _blame_lines(past.blame_of_step(step, life), audience)
     return StoryItem(
         position=step.first_event.position,
         time=rfc3339_micro((past.is_snapshot and _creation_time(step)) or step.first_event.at),
@@ -75,6 +79,11 @@ def build_story_item(
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
+
+
+def _blame_lines(blame: Blame, audience: Audience) -> Iterator[str]:
+    for line in change_lines(render_changes(blame.changes, audience)):
+        yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
 
 
 def _creation_time(step: StoryStep) -> int | None:

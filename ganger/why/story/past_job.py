@@ -3,6 +3,7 @@
 from collections.abc import Hashable
 from typing import Final
 
+from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
@@ -14,10 +15,12 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
+from ganger.why.blame.search import blame_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
+from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
@@ -26,6 +29,9 @@ from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
 """Moments of a life at which causes are looked up, and waits of an item whose rivals are."""
+
+_MAX_BLAMED_WAITS: Final = 3
+"""A search for changes is costly, so only the last waits of the newest life get a search."""
 
 _RIVAL_FINDERS: Final = {Stage.QUEUE: rivals_in_kueue, Stage.SCHEDULING: rivals_on_nodes}
 
@@ -130,13 +136,43 @@ class PastJob:
 
     def findings_of_step(self, step: StoryStep) -> list[Finding]:
         """Return the findings at the step's start, or soon after, since status reports can lag."""
-        for run in step.runs[:3]:
-            cause = first_blocking_finding(found := self.findings_at(run.settled))
-            if cause and key_of_cause(cause) == step.key:
-                return found
+        if (position := self._first_position_with_cause(step)) is not None:
+            return self.findings_at(position)
         return self.earliest_unpruned_findings(
             step.runs[0].settled, step.end if step.stage else step.first_event
         )
+
+    def _first_position_with_cause(self, step: StoryStep) -> int | None:
+        for run in step.runs[:3]:
+            cause = first_blocking_finding(self.findings_at(run.settled))
+            if cause and key_of_cause(cause) == step.key:
+                return run.settled
+        return None
+
+    def blame_of_step(self, step: StoryStep, life: ObjectLife) -> Blame:
+        """Return the changes that stopped the job in a step's wait."""
+        if self.is_snapshot or life is not self.excerpt.object_lifetimes[-1]:
+            return Blame()
+        _, steps = self.runs_and_steps_of(life, self.excerpt.position_before_start)
+        waits = [each for each in steps if each.stage is not None or each.unrefused]
+        if not any(each is step for each in waits[-_MAX_BLAMED_WAITS:]):
+            return Blame()
+        position = self._position_to_blame(step)
+        findings = self.findings_at(position)
+        case = self.case_at(position) if any(each.needs_change for each in findings) else None
+        if case is None:
+            return Blame()
+        budget = SearchBudget(None)
+        budget.scale_to_cluster(case.state)
+        return blame_of(case, findings, budget)
+
+    def _position_to_blame(self, step: StoryStep) -> int:
+        """Return the last position if a wait lasts. Otherwise avoid its end, which follows the repair."""
+        if step.stage is None:
+            return self.middle_position(step.unrefused[-1])
+        if step.end is None:
+            return self.excerpt.last_position
+        return self._first_position_with_cause(step) or step.runs[0].settled
 
     def may_have_begun_earlier(self, wait: StoryStep) -> bool:
         """Return True if the wait may have begun before the start of the log or of the excerpt."""
