@@ -33,7 +33,6 @@ from ganger.why.waiting.overview_items import UnstartedJob
 Fields = dict[str, Any]
 
 _MAX_CAPACITY_USERS: Final = 5
-_MAX_CHANGES: Final = 10
 _QUOTING_EVENT_TYPES: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
@@ -51,19 +50,11 @@ def why_result_fields(told: Explanation) -> Fields:
                 told, (each.said for each in told.findings if each.said)
             )
         ],
-        "changes": [{**asdict(each), "quoted": True} for each in (told.changes or ())[:_MAX_CHANGES]],
+        "changes": [{**asdict(each), "quoted": True} for each in told.changes or ()],
         "would_help": remedies_of(told),
         "holders": told.holders[:_MAX_CAPACITY_USERS],
-        "notes": [*staleness_notes(told.not_watched), *_blame_notes(told), *_remedy_search_notes(told)],
+        "notes": [*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
     }
-
-
-def _blame_notes(explanation: Explanation) -> Iterator[str]:
-    count = len(explanation.changes or ())
-    if count > _MAX_CHANGES:
-        yield f"`changes` has only the oldest {_MAX_CHANGES} of {count} changes"
-    if limits := describe_search_limits(explanation):
-        yield limits
 
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
@@ -76,6 +67,8 @@ def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
     yield from explanation.would_help_failures or ()
     if left := untried_remedies_text(explanation):
         yield f"Changes that were {left}"
+    if limits := describe_search_limits(explanation):
+        yield limits
 
 
 def pending_job_fields(each: UnstartedJob) -> Fields:
