@@ -59,7 +59,7 @@ def test_readme_output_blocks_match_actual_command_output(
 ) -> None:
     done = run(line.removeprefix("$ "), tmp_path, venv)
 
-    assert done.returncode == (1 if " why " in line else 0), done.stderr
+    assert done.returncode == (1 if " why " in line and "|" not in line else 0), done.stderr
     golden_block(README, line, done.stdout)
 
 
