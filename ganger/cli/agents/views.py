@@ -67,7 +67,7 @@ def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:
     yield from explanation.would_help_failures or ()
     if left := untried_remedies_text(explanation):
         yield f"Changes that were {left}"
-    if limits := describe_search_limits(explanation):
+    if limits := describe_search_limits(explanation.changes_limits or ()):
         yield limits
 
 

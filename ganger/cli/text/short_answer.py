@@ -161,7 +161,7 @@ def add_changes(page: TextLines, answer: Explanation, *, is_whole: bool, exact: 
         texts.append(f"and {len(lines) - len(shown)} later changes")
     wrapped = [line for text in texts for line in wrap_lines(text, page.fact_width, hang=2)]
     most = None if is_whole else page.scale_line_count(2)
-    limits = wrap_lines(describe_search_limits(answer), page.fact_width, most)
+    limits = wrap_lines(describe_search_limits(answer.changes_limits or ()), page.fact_width, most)
     page.add_labelled_lines("Changed" if lines else "Changed?", [*wrapped, *limits])
 
 

@@ -7,7 +7,7 @@ from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, first_few
-from ganger.why.answer.explanation import BlamedChange, Explanation
+from ganger.why.answer.explanation import BlamedChange
 
 _SERVICE_ACCOUNT: Final = "system:serviceaccount:"
 
@@ -97,8 +97,8 @@ def change_lines(changes: Sequence[BlamedChange]) -> list[ChangeLine]:
     return [ChangeLine(equal) for equal in groups.values()]
 
 
-def describe_search_limits(answer: Explanation) -> str:
+def describe_search_limits(limits: Sequence[str]) -> str:
     """Say why the search for changes may have missed some; empty if it was complete."""
-    if not answer.changes_limits:
+    if not limits:
         return ""
-    return f"ganger may have missed a change: {'; '.join(answer.changes_limits)}"
+    return f"ganger may have missed a change: {'; '.join(limits)}"

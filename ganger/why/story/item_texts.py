@@ -18,7 +18,7 @@ from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
-from ganger.why.answer.shown_changes import change_lines, render_changes
+from ganger.why.answer.shown_changes import change_lines, describe_search_limits, render_changes
 from ganger.why.story.event_runs import EventRun
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
@@ -84,6 +84,8 @@ def build_story_item(
 def _blame_lines(blame: Blame, audience: Audience) -> Iterator[str]:
     for line in change_lines(render_changes(blame.changes, audience)):
         yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
+    if blame.limits:
+        yield describe_search_limits(blame.limits)
 
 
 def _creation_time(step: StoryStep) -> int | None:

@@ -3,6 +3,7 @@
 from collections.abc import Hashable
 from typing import Final
 
+from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
@@ -15,7 +16,6 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
-from ganger.why.blame.search import blame_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
@@ -160,11 +160,7 @@ class PastJob:
         position = self._position_to_blame(step)
         findings = self.findings_at(position)
         case = self.case_at(position) if any(each.needs_change for each in findings) else None
-        if case is None:
-            return Blame()
-        budget = SearchBudget(None)
-        budget.scale_to_cluster(case.state)
-        return blame_of(case, findings, budget)
+        return Blame() if case is None else _search_for_changes(case, findings)
 
     def _position_to_blame(self, step: StoryStep) -> int:
         """Return the last position if a wait lasts. Otherwise avoid its end, which follows the repair."""
@@ -192,6 +188,20 @@ class PastJob:
         rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first_event.at, until)
         rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
         return rivals
+
+
+def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
+    """Return the blame. Its only limit can be an error, since a story already names its gaps and prunes."""
+    from ganger.why.blame.search import blame_of
+
+    budget = SearchBudget(None)
+    budget.scale_to_cluster(case.state)
+    try:
+        with budget.catching_errors("changes"):
+            return Blame(blame_of(case, findings, budget).changes)
+    except PluginError:
+        return Blame(limits=("a plugin of the scheduler cannot be used",))
+    return Blame(limits=(f"the search failed with {budget.failures['changes']}, which is a fault of ganger",))
 
 
 def _findings_with_holders(case: Case) -> list[Finding]:
