@@ -77,7 +77,7 @@ def _case_of_whole_job(case: Case) -> Case:
 
 
 def _is_helped_by_resubmission_alone(case: Case) -> bool:
-    """Return whether any old value would pass its trial, as when a webhook has added the cause to the Pods."""
+    """Return whether any old value would pass its trial, as when a webhook adds the cause to Pods."""
     again = replace(case, level=0).after_edits(list(_deletions_of_children(case)))
     if again is None:
         return False

@@ -163,7 +163,7 @@ def pod_lives(events: Iterable[ev.Event]) -> list[PodLife]:
 
 
 def last_pods_bound_together(lives: Sequence[PodLife], needed: int) -> list[PodLife]:
-    """Return the Pods on nodes at the last binding after which there were `needed`; empty if there is none."""
+    """Return the Pods on nodes at the last binding after which there were `needed`, if there is one."""
     bound = [each for each in lives if each.bound < MAX_POSITION]
     steps = sorted([*((each.bound, 1) for each in bound), *((each.deleted, -1) for each in bound)])
     on_nodes = 0

@@ -24,7 +24,7 @@ _ORDER: Final = (*_SIZES, *_MINIMUMS, *_PRIORITY)
 def written_differences(
     kind: str, before: Mapping[str, Any], after: Mapping[str, Any]
 ) -> list[tuple[FieldChange, ...]]:
-    """Return the differing fields in sets that can only be undone together, each with its main field first."""
+    """Return the differing fields in sets that are undone together, each with its main field first."""
     fields = sorted(filter(_is_written_by_user, changed_fields(kind, before, after)), key=_main_field_first)
     size = next((field for field in fields if field.path[-1] in _SIZES), None)
     sets: dict[Hashable, list[FieldChange]] = {}
