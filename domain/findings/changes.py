@@ -55,11 +55,13 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     manifest: Manifest | None = None
     """The object that was created or deleted."""
     pods: tuple[str, ...] = ()
-    """The keys of the Pods by which a service grew, or of the bare Pods that differ from their last run."""
+    """The keys of the Pods by which a service grew."""
     pods_before: int = 0
     """How many Pods that service had before."""
     last_run: Ref | None = None
     """The run from which a job differs."""
+    bare_pods: tuple[str, ...] = ()
+    """The keys of the Pods without a controller that differ from that run."""
 
 
 SCHEDULER_CONFIGURATION = "KubeSchedulerConfiguration"

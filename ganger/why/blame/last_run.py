@@ -201,7 +201,7 @@ def _changes_of_bare_pods(case: Case, last: Sequence[PodLife]) -> Iterator[Chang
             pods.append(pod)
     for fields, pods in found.values():
         change = _change_at(case.cluster.event(pods[0].manifest), POD.name, case.ref, fields, case.ref)
-        yield structs.replace(change, pods=tuple(pod.key for pod in pods))
+        yield structs.replace(change, bare_pods=tuple(pod.key for pod in pods))
 
 
 def _spec_without_node(pod: Mapping[str, Any]) -> Manifest:
@@ -235,7 +235,7 @@ def job_undo_edits(case: Case, changes: Sequence[Change]) -> tuple[Edit, ...]:
     for change in changes:
         rewrite = partial(_undo_fields, change.fields)
         if change.kind == POD.name:
-            edits.append(RecreateObjects(change.pods, (), rewrite))
+            edits.append(RecreateObjects(change.bare_pods, (), rewrite))
         elif change.kind == POD_GROUP.name and change.fields[0].path == _MIN_COUNT:
             edits.append(ChangeObject(change.kind, change.ref.key, rewrite))
         elif change.kind == POD_GROUP.name:  # its other fields are immutable

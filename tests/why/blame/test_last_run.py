@@ -14,6 +14,7 @@ from ganger.testing.manifests import GPU
 from ganger.why.blame.last_run import changes_since_last_run, undo_job_changes
 from ganger.why.case.case import Case
 from ganger.why.outlook.prospect import findings_left
+from ganger.why.question import search_budget, why_job
 from support.objects.job_objects import condition, owned
 from support.objects.sample_jobs import SAMPLES, batch_job, cron_job, own_kind, service
 from support.questions.creating import spec_of, thing
@@ -190,7 +191,10 @@ def test_plain_pod_group(tmp_path, present, expected):
     with case_after(
         tmp_path, [*past_run(plain_gang(2, "8")), *added(*present)], "PodGroup/team/train"
     ) as case:
-        assert values(changes_that_help(case)) == [expected]
+        (change,) = changes_that_help(case)
+        answer = why_job(case.cluster, case.ref, budget=search_budget(None))
+    assert values([change]) == [expected]
+    assert [each.position for each in answer.changes] == [change.position]
 
 
 def test_bare_pod(tmp_path):
