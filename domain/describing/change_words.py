@@ -136,6 +136,11 @@ def describe_field(kind: str, field: FieldChange) -> str:
         case (*_, "flavors" | "devices" | "schedulingGates" as items, ListItem() as item):
             noun = "scheduling gate" if items == "schedulingGates" else str(items).removesuffix("s")
             return _describe_entry(noun, field, _item_name(item), _item_name(item))
+        case _:
+            return _describe_by_path(field, before, after)
+
+
+def _describe_by_path(field: FieldChange, before: str, after: str) -> str:
     name = field_name(field.path)
     if field.before is None:
         return f"got {name}: {after}"
