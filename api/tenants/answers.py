@@ -273,8 +273,6 @@ def _redact_instance(value: Any, texts: TextRedactor, *, hidden: bool) -> Any:
 
 
 def _redact_fields(fields: Mapping[str, Any], texts: TextRedactor, *, hidden: bool) -> dict[str, Any]:
-    if "payload" in fields and "subjects" in fields and fields.get("writers"):
-        fields = {**fields, "writers": {}}  # the name of a service account has its namespace
     if hidden or _is_about_hidden_object(fields, texts):
         return {
             name: redact_value(each, texts, hidden=True)

@@ -41,6 +41,7 @@ _KEY_IN_TEXT = re.compile(
     rf"(?P<namespace>{_NAMESPACE})/{WORD.pattern}"
 )
 _PATH = re.compile(rf"/namespaces/(?P<namespace>{_NAMESPACE})/(?P<plural>[a-z]+)/[^\s/?]+")
+_SERVICE_ACCOUNT = re.compile(rf"system:serviceaccount:(?P<namespace>{_NAMESPACE}):{WORD.pattern}")
 _CUT = re.compile(r"[.-]* \.\.\.$")  # the end of a long Event, which can be in the middle of a name
 _UID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _BEFORE_ANY_UID: Final = "Preempted by "  # in a simulated cluster, a manifest can give any text as its uid
@@ -95,11 +96,15 @@ class TextRedactor:
         return _PATH.sub(self._redact_path, url)
 
     def _redact_free_text(self, text: str) -> str:
+        text = _SERVICE_ACCOUNT.sub(self._redact_service_account, text)
         text = _KEY_IN_TEXT.sub(
             self._redact_namespaced_name, _PATH.sub(self._redact_path, _NAMESAKES.sub("", text))
         )
         text = WORD.sub(self._redact_word, text)
         return humanize_hidden_names(text) if HIDDEN in text else text
+
+    def _redact_service_account(self, found: re.Match[str]) -> str:
+        return found[0] if self.sees(found["namespace"]) else f"system:serviceaccount:{HIDDEN}:{HIDDEN}"
 
     def _redact_path(self, found: re.Match[str]) -> str:
         return (

@@ -83,7 +83,7 @@ def test_webhook_configuration_in_the_log_is_visible_only_to_admins(api, tmp_pat
     assert not SECRET.findall(api.client.get(f"{GANGER_V1}/log?limit=1000", headers=READER).text)
 
 
-def test_the_writers_in_the_log_are_visible_only_to_admins(api, tmp_path):
+def test_a_writer_of_another_namespace_is_visible_only_to_admins(api, tmp_path):
     _serve(api, tmp_path, report("suspended"), "team-ba")
     writers = Writers(audited=True, object="system:serviceaccount:zzteam:zzbot")
     deleted = NodeDeleted(key="gone", uid="1")
