@@ -418,7 +418,8 @@ def _watch_lines_to_observations(lines: Iterable[_Line], tally: ReadTally) -> It
     at = 0
     for change, body, seen_at, place in lines:
         api_group, kind, key = _group_kind_and_key(body, place)
-        at = max(at, _newest_time(_timestamps_in(body, seen_at)))
+        times = [seen_at] if seen_at else _write_times_in(body)
+        at = max(at, _newest_time(_timestamps_in(body, *times)))
         if tally.count_and_check_needed(api_group, kind, key):
             yield TimedObservation(at, Observation(change, api_group, kind, body), place)
 
@@ -557,6 +558,14 @@ def _timestamps_in(body: Any, *more: str | None) -> list[str]:
         if isinstance(condition, dict):
             texts += [condition.get("lastTransitionTime"), condition.get("lastHeartbeatTime")]
     return [text for text in texts if isinstance(text, str)]
+
+
+def _write_times_in(body: Any) -> list[str | None]:
+    """Return the times in `managedFields`. Nothing else dates the change of a label or a quota."""
+    entries = (body.get("metadata") or {}).get("managedFields")
+    if not isinstance(entries, list):
+        return []
+    return [entry.get("time") for entry in entries if isinstance(entry, dict)]
 
 
 def _newest_time(times: Iterable[str]) -> int:

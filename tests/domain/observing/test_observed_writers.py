@@ -7,6 +7,7 @@ import pytest
 
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import FieldChange, ListItem
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical_json, encode_line
 from ganger.domain.log.events import NodeDeleted
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
@@ -94,8 +95,10 @@ def test_the_recorder_logs_the_manager_of_each_change(record):
     assert named_writers(record(*watched().values())) == EXPECTED
 
 
-def test_a_watch_file_has_the_same_writers(export):
-    assert named_writers(export(WATCH)) == EXPECTED
+def test_a_watch_file_has_the_same_writers_and_their_times(export):
+    events = export(WATCH)
+    assert named_writers(events) == EXPECTED
+    assert rfc3339(by_step(events)["relabelled"].at) == "2026-12-31T16:23:19Z"
 
 
 def test_a_redacted_log_has_no_writers(export):
