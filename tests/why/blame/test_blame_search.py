@@ -1,0 +1,153 @@
+"""Which changes `why` blames, and how it offers to undo them. The job needs three whole nodes of its pool."""
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.testing.manifests import GPU
+from ganger.why.blame import search
+from ganger.why.question import search_budget, why_job
+from support.objects.job_objects import new_job, owned
+from support.questions.creating import spec_of, thing
+from support.running.observed import observed
+
+MORNING, NOON, EVENING = (f"2026-01-01T{hour:02}:00:00Z" for hour in (6, 12, 20))
+POD_SECURITY = "pod-security.kubernetes.io/enforce"
+
+
+def created(manifest, at=MORNING):
+    manifest["metadata"]["creationTimestamp"] = at
+    return manifest
+
+
+def node(name, at=MORNING, taint=None, **labels):
+    amounts = {"cpu": "96", "memory": "512Gi", "pods": "110", GPU: "8"}
+    spec = {"taints": [{"key": taint, "effect": "NoSchedule"}]} if taint else {}
+    manifest = thing(
+        "Node", name, namespace="", spec=spec, status={"allocatable": amounts, "capacity": amounts}
+    )
+    manifest["metadata"]["labels"] = {"pool": "train", "gpu.product": "h100"} | labels
+    return created(manifest, at)
+
+
+def quota(gpus):
+    hard = {f"requests.{GPU}": str(gpus)}
+    status = {"hard": hard, "used": dict.fromkeys(hard, "0")}
+    return created(thing("ResourceQuota", "gpus", spec={"hard": hard}, status=status))
+
+
+def namespace(**labels):
+    manifest = thing("Namespace", "team", namespace="")
+    manifest["metadata"]["labels"] = labels
+    return created(manifest)
+
+
+def running_pod(kind, name, on, amounts):
+    spec = spec_of(amounts, amounts, restartPolicy="Never" if kind == "Job" else "Always", nodeName=on)
+    pod = thing("Pod", f"{name}-{on}", spec=spec, status={"phase": "Running"})
+    return created(owned(pod, thing(kind, name, api="batch/v1" if kind == "Job" else "apps/v1")))
+
+
+def deleted(manifest):
+    return {"type": "DELETED", "object": manifest}
+
+
+POOL = [node("n0"), node("n1"), node("n2")]
+
+
+@pytest.fixture
+def ask(tmp_path):
+    """Return the answer for a job that is submitted after some versions of objects were watched."""
+
+    def answer_after(*versions, pods=3, cpu=4):
+        amounts = {GPU: "8", "cpu": str(cpu)}
+        spec = spec_of(amounts, amounts, nodeSelector={"pool": "train", "gpu.product": "h100"})
+        size = {"parallelism": pods, "completions": pods, "scheduling": {"schedulingPolicy": {"gang": {}}}}
+        job = created(new_job("Job", template={"spec": spec}, **size), EVENING)
+        watched = (
+            each if "object" in each else {"type": "MODIFIED", "object": each} for each in (*versions, job)
+        )
+        with observed(tmp_path, watched) as cluster:
+            return why_job(cluster, Ref("Job", "team", "train"), budget=search_budget(None))
+
+    return answer_after
+
+
+def blamed(answer):
+    assert answer.outlook == "stuck"
+    return [change.text for change in answer.changes or ()]
+
+
+def test_node_that_was_replaced_is_not_missing(ask):
+    assert blamed(ask(*POOL, deleted(node("n2")), node("n3", NOON), pods=4)) == []
+
+
+def test_replacement_may_join_before_the_deletion(ask):
+    assert blamed(ask(*POOL, node("n3", NOON), deleted(node("n2")), pods=4)) == []
+
+
+def test_node_of_another_pool_is_no_replacement(ask):
+    answer = ask(*POOL, deleted(node("n2")), node("n3", NOON, pool="serving"))
+    assert blamed(answer) == ["node n2 was deleted"]
+
+
+def test_node_that_an_autoscaler_removed_is_not_missing(ask):
+    drained = node("n2", taint="ToBeDeletedByClusterAutoscaler")
+    assert blamed(ask(*POOL, drained, deleted(drained))) == []
+
+
+def test_deleted_node_would_carry_its_daemon_sets(ask):
+    daemons = [running_pod("DaemonSet", "agent", name, {"cpu": "2"}) for name in ("n0", "n1")]
+    assert blamed(ask(*POOL, *daemons, deleted(node("n2")), pods=1, cpu=96)) == []
+
+
+def test_helpful_label_stays_although_a_taint_hides_its_worth(ask):
+    versions = node("n2", pool="spare"), node("n2", taint="demo", pool="spare"), node("n2", taint="demo")
+    assert blamed(ask(*POOL[:2], *versions)) == ["node n2 got the taint demo:NoSchedule"]
+
+
+def test_raised_quota_stays(ask):
+    answer = ask(*POOL, quota(8), node("n2", pool="serving"), quota(24))
+    assert blamed(answer) == ["node n2 went from pool=train to pool=serving"]
+
+
+def test_quota_that_was_partly_given_back_is_named_with_both_changes(ask):
+    answer = ask(*POOL, quota(24), quota(8), quota(16))
+    assert [(change.before, change.after) for change in answer.changes] == [("24", "8"), ("8", "16")]
+
+
+def test_job_that_only_waits_blames_nothing(ask):
+    answer = ask(*POOL, node("n3"), running_pod("Job", "other", "n0", {GPU: "8"}), deleted(node("n3")))
+    assert answer.outlook == "waiting"
+    assert not answer.changes
+
+
+def test_remedy_says_who_uses_a_relabelled_node(ask):
+    user = running_pod("StatefulSet", "chat", "n2", {"cpu": "1"})
+    first = ask(*POOL, node("n2", pool="serving"), user).would_help[0]
+    assert first.commands == ("kubectl label node n2 pool=train --overwrite",)
+    assert "StatefulSet chat" in first.others
+
+
+def test_label_that_would_misdescribe_a_node_does_not_lead(ask):
+    answer = ask(*POOL, node("n2", **{"gpu.product": "a100"}))
+    assert len(blamed(answer)) == 1
+    assert all(each.level == 2 for each in answer.would_help if each.kind == "labelNodes")
+
+
+def test_broken_node_gets_no_command(ask):
+    first = ask(*POOL, node("n2", taint="gpu-failure")).would_help[0]
+    assert first.change.startswith("repair node n2")
+    assert not first.commands
+
+
+def test_lowering_a_protection_does_not_lead(ask):
+    answer = ask(*POOL, namespace(), namespace(**{POD_SECURITY: "restricted"}))
+    assert POD_SECURITY in blamed(answer)[0]
+    assert "Namespace/team" not in answer.would_help[0].subjects
+
+
+def test_search_that_is_cut_short_says_so(ask, monkeypatch):
+    monkeypatch.setattr(search, "_MAX_TRIALS", 1)
+    answer = ask(*POOL, node("n2", pool="serving"))
+    assert blamed(answer) == []
+    assert answer.changes_limits == ("the search ended before all changes were tested",)
