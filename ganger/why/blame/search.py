@@ -29,6 +29,8 @@ from ganger.why.trial.trial import budget_interrupts_cel
 _MAX_TRIALS: Final = 400
 _FIRST_BATCHES: Final = 8
 """Changes can make up for each other within a batch, so the search begins with several batches."""
+_FEW_CHANGES: Final = 4
+"""A batch of this size is split even if it makes no difference as a whole."""
 _CUT_SHORT: Final = "the search ended before all changes were tested"
 
 
@@ -91,7 +93,8 @@ class _BlameSearch:
         size = -(-len(candidates) // _FIRST_BATCHES)
         for start in range(0, len(candidates), size):
             self._undo_unless_worse(candidates[start : start + size])
-        self._keep_if_better(sorted(self._undone))
+        for batch in self._undone_by_topic():
+            self._keep_if_better(batch)
         needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
         return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
 
@@ -109,13 +112,22 @@ class _BlameSearch:
         elif after is not None and not after.obstacles > before.obstacles:
             self._undone = self._undone.union(batch)  # one obstacle has gone, and shows the next
 
+    def _undone_by_topic(self) -> list[list[int]]:
+        """Group the undone changes by what they are about, such as the labels of nodes."""
+        by_topic: dict[Hashable, list[int]] = {}
+        for index in sorted(self._undone):
+            change = self._changes[index]
+            part = change.fields[0].path[:2] if change.fields else change.action
+            by_topic.setdefault((change.kind, part), []).append(index)
+        return list(by_topic.values())
+
     def _keep_if_better(self, batch: Sequence[int]) -> None:
-        """Keep the helpful changes of `batch` that were undone while another obstacle hid their worth."""
+        """Keep the helpful changes of `batch` that were undone while other changes hid their worth."""
         before = self._outcome(self._undone)
         if before is None or before.can_start:
             return
         after = self._outcome(self._undone.difference(batch))
-        if after == before:
+        if after == before and len(batch) > _FEW_CHANGES:
             return
         if len(batch) > 1:
             for half in _halves(batch):

@@ -85,6 +85,7 @@ def with_undo_remedy(findings: Sequence[Finding], undo: Remedy) -> list[Finding]
                 misplaces=undo.misplaces,
                 condition=known.condition or undo.condition,
                 node_users=undo.node_users,
+                commands=() if undo.kind.includes(Fix.REPAIR_NODE) else known.commands,
             )
             others = (each for each in finding.remedies if each is not known)
             return [*findings[:index], replace(finding, remedies=(marked, *others)), *findings[index + 1 :]]

@@ -61,7 +61,7 @@ def ask(tmp_path):
     def answer_after(*versions, pods=3, cpu=4):
         amounts = {GPU: "8", "cpu": str(cpu)}
         spec = spec_of(amounts, amounts, nodeSelector={"pool": "train", "gpu.product": "h100"})
-        size = {"parallelism": pods, "completions": pods, "scheduling": {"schedulingPolicy": {"gang": {}}}}
+        size = {"parallelism": pods, "completions": pods, "completionMode": "Indexed"}
         job = created(new_job("Job", template={"spec": spec}, **size), EVENING)
         watched = (
             each if "object" in each else {"type": "MODIFIED", "object": each} for each in (*versions, job)
@@ -73,7 +73,7 @@ def ask(tmp_path):
 
 
 def blamed(answer):
-    assert answer.outlook == "stuck"
+    assert answer.outlook == "stuck", answer.findings
     return [change.text for change in answer.changes or ()]
 
 
@@ -117,7 +117,7 @@ def test_quota_that_was_partly_given_back_is_named_with_both_changes(ask):
 
 def test_job_that_only_waits_blames_nothing(ask):
     answer = ask(*POOL, node("n3"), running_pod("Job", "other", "n0", {GPU: "8"}), deleted(node("n3")))
-    assert answer.outlook == "waiting"
+    assert answer.outlook == "waiting", answer.findings
     assert not answer.changes
 
 
