@@ -75,7 +75,7 @@ def _compare_with_last_run(field: FieldChange) -> str:
     before = format_value(field.before)
     after = format_value(field.after)
     match field.path:
-        case (*_, "resources", "requests", str(resource)):
+        case (*_, "resources", part, str(resource)) if part == "requests" or "/" in resource:
             had = f"requested {'no' if field.before is None else before} {resource}"
         case (*_, "nodeSelector", str(key)) if field.before is None:
             return f"its last run did not select nodes by {key}, this one selects {key}={after}"
@@ -92,7 +92,9 @@ def _compare_with_last_run(field: FieldChange) -> str:
 
 
 def _name_in_job(path: FieldPath) -> str:
-    return field_name(tuple(step for step in path if step not in ("spec", "template")) or path)
+    if path[0] == "wrapped":  # ganger's own copy of a job in an AppWrapper, by index and kind
+        path = path[3:] or path
+    return field_name(tuple(step for step in path if step not in ("spec", "template", "jobTemplate")) or path)
 
 
 def describe_fields(kind: str, fields: Sequence[FieldChange]) -> str:

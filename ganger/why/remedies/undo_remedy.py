@@ -261,11 +261,15 @@ def _service_remedies(growths: Sequence[Change]) -> Iterator[Remedy]:
 
 
 def _last_run_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
-    values = by_count(len(changes), "value", "values")
+    resets = []
+    for change in changes:
+        field = change.fields[0]
+        short_path = tuple(step for step in field.path[-2:] if step != "spec")
+        resets.append(_describe_reset(change.ref, short_path or field.path, field.before))
     step = follow_up_step_clause(case, is_template=True)
     return Remedy(
         kind=Fix.AS_LAST_RUN,
-        phrase=("give ", changes[0].ref, f" the {values} of its last run", *step),
+        phrase=(*join_phrases(dict.fromkeys(resets), ", and "), *step),
         edits=job_undo_edits(case, changes),
         subjects=(changes[0].ref.subject,),
     )

@@ -58,14 +58,17 @@ POOL = [node("n0"), node("n1"), node("n2")]
 def ask(tmp_path):
     """Return the answer for a job that is submitted after some versions of objects were watched."""
 
-    def answer_after(*versions, pods=3, cpu=4):
+    def answer_after(*versions, pods=3, cpu=4, made=0):
         amounts = {GPU: "8", "cpu": str(cpu)}
         spec = spec_of(amounts, amounts, nodeSelector={"pool": "train", "gpu.product": "h100"})
         size = {"parallelism": pods, "completions": pods, "completionMode": "Indexed"}
         job = created(new_job("Job", template={"spec": spec}, **size), EVENING)
-        watched = (
-            each if "object" in each else {"type": "MODIFIED", "object": each} for each in (*versions, job)
+        bystander = created(thing("Pod", "done", spec=spec_of({}, {}), status={"phase": "Succeeded"}))
+        pending = (
+            thing("Pod", f"train-{index}", spec=spec, status={"phase": "Pending"}) for index in range(made)
         )
+        objects = (bystander, *versions, job, *(created(owned(pod, job), EVENING) for pod in pending))
+        watched = (each if "object" in each else {"type": "MODIFIED", "object": each} for each in objects)
         with observed(tmp_path, watched) as cluster:
             return why_job(cluster, Ref("Job", "team", "train"), budget=search_budget(None))
 
@@ -116,7 +119,9 @@ def test_quota_that_was_partly_given_back_is_named_with_both_changes(ask):
 
 
 def test_job_that_only_waits_blames_nothing(ask):
-    answer = ask(*POOL, node("n3"), running_pod("Job", "other", "n0", {GPU: "8"}), deleted(node("n3")))
+    answer = ask(
+        *POOL, node("n3"), running_pod("Job", "other", "n0", {GPU: "8"}), deleted(node("n3")), made=3
+    )
     assert answer.outlook == "waiting", answer.findings
     assert not answer.changes
 
