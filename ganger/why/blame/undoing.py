@@ -74,19 +74,20 @@ class UndoneCopies:
     def __init__(self, base: Case, changes: Iterable[Change]) -> None:
         self._base = base
         self._today = current_manifests(base, changes_by_object(changes))
-        self._trial = base.trial()
+        self._start_again()
+
+    def _start_again(self) -> None:
+        self._trial = self._base.trial()
+        self._removed_pods: set[str] = set()
         self._manifests = dict(self._today)
         self._undone: dict[ObjectKey, list[Change]] = {}
 
     def case_without(self, changes: Sequence[Change]) -> Case | None:
         """Return the job's Case without `changes`; None if the result is not valid."""
         by_object = changes_by_object(changes)
+        self._remove_pods({key for change in changes for key in change.pods})
         self._restore_objects(by_object)
         trial = self._trial.fork()
-        added_pods = dict.fromkeys(key for change in changes for key in change.pods)
-        if pods := [trial.state.pods[key] for key in added_pods if key in trial.state.pods]:
-            trial.apply_events(map(pod_deleted_event, pods))
-            trial.release_claims_and_reservations()
         try:
             trial.edit(self._configuration_edits(by_object))
         except Refused:
@@ -95,6 +96,15 @@ class UndoneCopies:
         if of_job := [change for change in changes if change.action is Action.RESUBMITTED]:
             return undo_job_changes(case, of_job)
         return case
+
+    def _remove_pods(self, keys: set[str]) -> None:
+        if not keys >= self._removed_pods:
+            self._start_again()
+        self._removed_pods = keys
+        live = self._trial.state.pods
+        if pods := [live[key] for key in sorted(keys) if key in live]:
+            self._trial.apply_events(map(pod_deleted_event, pods))
+            self._trial.release_claims_and_reservations()
 
     def _restore_objects(self, wanted: dict[ObjectKey, list[Change]]) -> None:
         events: list[Payload] = []

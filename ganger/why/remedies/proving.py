@@ -164,8 +164,10 @@ class _RemedyTests:
         """Add the remedy that undoes the blamed changes. Its one test is made even if the budget is spent."""
         if not blame.changes:
             return findings
-        from ganger.why.remedies.undo_remedy import undo_remedy, with_undo_remedy
+        from ganger.why.remedies.undo_remedy import is_undoing_offered, undo_remedy, with_undo_remedy
 
+        if is_undoing_offered(findings, blame.changes):
+            return findings
         proposed = undo_remedy(self._case, blame.changes)
         undo = verify_remedy(self._case, self._findings, proposed, SearchBudget(1))
         return with_undo_remedy(findings, undo)

@@ -50,6 +50,13 @@ _OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.MOVE_SERVICE)
 """The kinds of remedy that name a changed object, but do not undo its change."""
 
 
+def is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) -> bool:
+    """Whether only new services are blamed, and a remedy already moves or stops services."""
+    are_new_services = all(change.action is Action.GREW and not change.pods_before for change in changes)
+    kinds = (remedy.kind for finding in findings for remedy in finding.remedies)
+    return are_new_services and any(kind in (Fix.DELETE, Fix.MOVE_SERVICE) for kind in kinds)
+
+
 def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     """Return the untested remedy that undoes all of `changes`."""
     by_object = changes_by_object(changes)
