@@ -1,1 +1,1 @@
-"""Finds the changes that stop a job, by undoing them on a copy of the cluster."""
+"""The changes that stop a job, found by undoing them on a copy. Start with `search.py`."""

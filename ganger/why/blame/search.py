@@ -93,13 +93,8 @@ class _BlameSearch:
         size = -(-len(candidates) // _FIRST_BATCHES)
         for start in range(0, len(candidates), size):
             self._undo_unless_worse(candidates[start : start + size])
-<<<<<<< HEAD
         for batch in self._undone_by_topic():
             self._keep_if_better(batch)
-=======
-        # A growth takes room, so it has no worth that another obstacle could hide.
-        self._keep_if_better([each for each in sorted(self._undone) if not self._changes[each].pods])
->>>>>>> d6ab76f3 (Remove the Pods of a growth once in a search for blame)
         needed = minimal_subset(sorted(self._undone), self._can_start, guess=len(self._undone))
         return tuple(self._changes[index] for index in sorted(self._with_overwriting(needed), reverse=True))
 
@@ -122,6 +117,8 @@ class _BlameSearch:
         by_topic: dict[Hashable, list[int]] = {}
         for index in sorted(self._undone):
             change = self._changes[index]
+            if change.action is Action.GREW:
+                continue  # it only takes room
             part = change.fields[0].path[:2] if change.fields else change.action
             by_topic.setdefault((change.kind, part), []).append(index)
         return list(by_topic.values())
