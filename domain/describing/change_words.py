@@ -62,6 +62,8 @@ def _describe_action(change: Change) -> str:
             return f"was {change.action}"
         case Action.UPDATED:
             return describe_field(change.kind, change.fields[0]) if change.fields else "changed"
+        case Action.GREW if change.ref.kind == "Pod":
+            return "was created"
         case Action.GREW:
             pods = count_noun(change.pods_before + len(change.pods), "Pod")
             return f"grew from {change.pods_before} to {pods}" if change.pods_before else f"started {pods}"

@@ -55,7 +55,9 @@ def _visible_writer(writer: str | None, audience: Audience) -> str | None:
 
 def _render_hidden_change(change: Change, audience: Audience) -> BlamedChange:
     """Return only the kind, the action and the time, as a tenant sees them of any other object."""
-    verb = "got more Pods" if change.action is Action.GREW else f"was {change.action.value}"
+    verb = f"was {change.action.value}"
+    if change.action is Action.GREW:
+        verb = "was created" if change.ref.kind == "Pod" else "got more Pods"
     text = audience.render((change.ref, f" {verb}"))
     return BlamedChange(time=rfc3339_micro(change.at), action=change.action.value, text=text, summary=text)
 

@@ -4,7 +4,7 @@ from collections.abc import Hashable
 from typing import Final
 
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.changes import Blame
+from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
@@ -160,7 +160,11 @@ class PastJob:
         position = self._position_to_blame(step)
         findings = self.findings_at(position)
         case = self.case_at(position) if any(each.needs_change for each in findings) else None
-        return Blame() if case is None else _search_for_changes(case, findings)
+        blame = Blame() if case is None else _search_for_changes(case, findings)
+        has_ended = position < self.excerpt.last_position
+        if has_ended and {each.action for each in blame.changes} == {Action.GREW}:
+            return Blame()  # those Pods may have ended after all, and the story names them as rivals
+        return blame
 
     def _position_to_blame(self, step: StoryStep) -> int:
         """Return the last position if a wait lasts. Otherwise avoid its end, which follows the repair."""
