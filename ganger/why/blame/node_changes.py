@@ -43,7 +43,9 @@ class _JobNeeds:
         self._pod_counts = Counter(pod.spec.shape for pod in plan.pods or case.job.pending)
         groups = (
             []
-            if plan.entity is None or plan.entity.is_pod or plan.trial.state.group_of(plan.entity.name) is None
+            if plan.entity is None
+            or plan.entity.is_pod
+            or plan.trial.state.group_of(plan.entity.name) is None
             else group_to_try_for(plan.trial.state, plan.entity).walk_groups()
         )
         self._topology_keys = sorted(
