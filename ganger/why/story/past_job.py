@@ -202,10 +202,12 @@ def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
     budget.scale_to_cluster(case.state)
     try:
         with budget.catching_errors("changes"):
-            return Blame(blame_of(case, findings, budget).changes)
+            blame = blame_of(case, findings, budget)
     except PluginError:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
-    return Blame(limits=(f"the search failed with {budget.failures['changes']}, which is a fault of ganger",))
+    if error := budget.failures.get("changes"):
+        return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
+    return Blame(blame.changes)
 
 
 def _findings_with_holders(case: Case) -> list[Finding]:
