@@ -47,11 +47,12 @@ def describe_changes(equal: Sequence[Change]) -> Phrase:
     refs = tuple(sorted({each.ref for each in equal}))
     if len(refs) > 1 and predicate.startswith("was "):
         predicate = f"were {predicate.removeprefix('was ')}"
+    others = f"; so did {count_noun(change.other_nodes, 'other node')}" if change.other_nodes else ""
     if change.kind == "Node" and len(refs) == 1:
-        return (f"node {change.ref.name} {predicate}",)
+        return (f"node {change.ref.name} {predicate}{others}",)
     if change.kind == "Node":
         names = sorted((ref.name for ref in refs), key=lambda name: (len(name), name))
-        return (f"{len(refs)} nodes {predicate}: {first_few(compress_names(names))}",)
+        return (f"{len(refs)} nodes {predicate}: {first_few(compress_names(names))}{others}",)
     vague = {Action.UPDATED: "changed", Action.GREW: "grew"}.get(change.action, predicate)
     return (change.ref if len(refs) == 1 else RefList(refs), " ", Private(change.ref, predicate, vague))
 
@@ -118,6 +119,8 @@ def without_implied_fields(fields: Sequence[FieldChange]) -> list[FieldChange]:
 
 def describe_field(kind: str, field: FieldChange) -> str:
     """Return what an object did, to follow its name: `was cordoned`, `lost the label pool=train`."""
+    if kind == SCHEDULER_CONFIGURATION and (text := _describe_switched_plugin(field)):
+        return text
     if kind == "Node" and (text := _describe_node_field(field)):
         return text
     before = format_value(field.before)
@@ -151,6 +154,16 @@ def _describe_by_path(field: FieldChange, before: str, after: str) -> str:
     if field.after is None:
         return f"lost {name}, which was {before}"
     return f"changed {name}" if before == after else f"changed {name} from {before} to {after}"
+
+
+def _describe_switched_plugin(field: FieldChange) -> str | None:
+    """Return the same words for a plugin that joins the list `enabled`, and one that leaves `disabled`."""
+    match field.path:
+        case (*_, "plugins", str(point), "enabled" | "disabled" as state, ListItem() as plugin):
+            is_enabled = (state == "enabled") == (field.before is None)
+            return f"{'enabled' if is_enabled else 'disabled'} the {point} plugin {dict(plugin.identity)['name']}"
+        case _:
+            return None
 
 
 def _describe_node_field(field: FieldChange) -> str | None:

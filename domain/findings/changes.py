@@ -58,6 +58,8 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     """The keys of the Pods by which a service grew."""
     pods_before: int = 0
     """How many Pods that service had before."""
+    other_nodes: int = 0
+    """How many other nodes had the same change of a label, which need not be undone."""
     last_run: Ref | None = None
     """The run from which a job differs."""
     bare_pods: tuple[str, ...] = ()

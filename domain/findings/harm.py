@@ -110,6 +110,8 @@ def _stops_running_work(remedy: Remedy) -> bool:
 
 
 def _remedy_sort_key(remedy: Remedy, harm: Harm, *, is_of_cause: bool) -> tuple[int, ...]:
+    if remedy.kind is Fix.SCALE_BACK:  # the service goes on as it did before it grew
+        remedy = replace(remedy, evicts=(), loses=())
     stops, is_tested = _stops_running_work(remedy), remedy.proved or remedy.then_waits
     leads = (
         remedy.stops_no_work,

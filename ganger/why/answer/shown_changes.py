@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import rfc3339_micro
@@ -40,7 +42,7 @@ def _render_visible_changes(changes: Sequence[Change], audience: Audience) -> It
                 field=None if field is None else field_name(field.path),
                 before=None if field is None else field.before,
                 after=None if field is None else field.after,
-                text=audience.render(describe_changes([change])),
+                text=audience.render(describe_changes([replace(change, other_nodes=0)])),
                 summary=summary,
             )
 

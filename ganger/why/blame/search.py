@@ -7,7 +7,9 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.findings.changes import Action, Blame, Change
+from msgspec.structs import replace
+
+from ganger.domain.findings.changes import Action, Blame, Change, FieldChange
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.history.lasting_changes import read_lasting_changes
@@ -52,7 +54,22 @@ def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> B
             blamed = _BlameSearch(later, findings, changes, budget).run()
     except BudgetExhausted:
         return Blame(limits=(_CUT_SHORT,))
-    return Blame(blamed) if blamed else Blame(limits=logged.limits)
+    return Blame(_with_other_nodes(blamed, changes)) if blamed else Blame(limits=logged.limits)
+
+
+def _with_other_nodes(blamed: Sequence[Change], changes: Sequence[Change]) -> tuple[Change, ...]:
+    """Count for each blamed label the nodes that had the same change, but that the job can do without."""
+
+    def relabelling(change: Change) -> FieldChange | None:
+        is_update = change.kind == "Node" and change.action is Action.UPDATED
+        return change.fields[0] if is_update and change.fields[0].path[:2] == ("metadata", "labels") else None
+
+    others = Counter(filter(None, map(relabelling, changes)))
+    others.subtract(filter(None, map(relabelling, blamed)))
+    return tuple(
+        replace(change, other_nodes=others[label]) if (label := relabelling(change)) else change
+        for change in blamed
+    )
 
 
 def _may_concern(case: Case, change: Change) -> bool:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.change_words import field_name
 from ganger.domain.describing.field_changes import undo_field, value_at
 from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Change, FieldPath
-from ganger.domain.findings.commands import kubectl_set_field
+from ganger.domain.findings.commands import kubectl, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
@@ -46,12 +46,19 @@ _KINDS_THAT_SHARE_OUT: Final = (
 )
 """A change of any other kind, such as a LimitRange or a Namespace, may protect something."""
 _REPAIRS: Final = (Fix.REPAIR_DEVICES, Fix.REPAIR_NODE, Fix.UNCORDON, Fix.UNTAINT)
-_OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.MOVE_SERVICE)
-"""The kinds of remedy that name a changed object, but do not undo its change."""
+_OTHER_WAYS: Final = (Fix.ADD_NODES, Fix.AS_LAST_RUN, Fix.MOVE_SERVICE, Fix.SCALE_BACK, Fix.STOP_NEW_SERVICE)
+"""A remedy of these kinds does not do the same as another remedy for the same objects."""
+_KINDS_WITH_EXACT_UNDOING: Final = (Fix.CREATE_OBJECT, Fix.LABEL_NODES)
+"""Other remedies of these kinds only guess what the log knows."""
 
 
 def is_undoing_offered(findings: Sequence[Finding], changes: Sequence[Change]) -> bool:
-    """Whether only new services are blamed, and a remedy already moves or stops services."""
+    """Whether another remedy already opens the closed queue, or moves or stops the new services."""
+    if all(
+        change.ref.kind == "Queue" and change.fields and change.fields[0].path[0] == "status"
+        for change in changes
+    ):
+        return True
     are_new_services = all(change.action is Action.GREW and not change.pods_before for change in changes)
     kinds = (remedy.kind for finding in findings for remedy in finding.remedies)
     return are_new_services and any(kind in (Fix.DELETE, Fix.MOVE_SERVICE) for kind in kinds)
@@ -71,18 +78,24 @@ def undo_remedy(case: Case, changes: Sequence[Change]) -> Remedy:
     remedy = replace(combine_remedies(*parts), undoes_change=True)
     if all(part.kind in _REPAIRS for part in parts):
         return remedy
-    these = by_count(len(changes), "that change was", "those changes were")
+    these = by_count(len({change.position for change in changes}), "that change was", "those changes were")
     users = _users_of_reassigned_nodes(case, parts)
     return replace(remedy, condition=f"{these} not meant to last", node_users=users)
 
 
 def with_undo_remedy(findings: Sequence[Finding], undo: Remedy) -> list[Finding]:
-    """Add `undo` to the main finding, unless another tested remedy changes the same objects."""
+    """Add `undo` to the main finding, unless another remedy does the same to the changed objects."""
+    if undo.kind in _KINDS_WITH_EXACT_UNDOING and (undo.proved or undo.then_waits):
+        findings = [
+            replace(finding, remedies=tuple(each for each in finding.remedies if each.kind is not undo.kind))
+            for finding in findings
+        ]
 
     def is_equivalent(other: Remedy) -> bool:
-        if undo.kind.includes(Fix.AS_LAST_RUN, Fix.SCALE_BACK) or other.kind.includes(*_OTHER_WAYS):
+        if undo.kind.includes(*_OTHER_WAYS) or other.kind.includes(*_OTHER_WAYS):
             return False
-        return (other.proved or other.then_waits) and set(other.subjects) == set(undo.subjects)
+        is_enough = other.proved or other.then_waits
+        return is_enough and set(other.subjects) == set(undo.subjects)
 
     for index, finding in enumerate(findings):
         if (known := next(filter(is_equivalent, finding.remedies), None)) is not None:
@@ -133,6 +146,8 @@ class _NodeStep(NamedTuple):
     verb: str
     rest: str = ""
     misplaces: bool = False
+    label: str = ""
+    """The argument for `kubectl label`."""
 
 
 def _node_remedies(case: Case, by_node: Iterable[Sequence[Change]]) -> Iterator[Remedy]:
@@ -157,8 +172,11 @@ def _node_remedies(case: Case, by_node: Iterable[Sequence[Change]]) -> Iterator[
             remedy = Remedy(
                 kind=step.kind, phrase=(words,), edits=edits, subjects=subjects, misplaces=step.misplaces
             )
-        has_command = step.kind in (Fix.UNCORDON, Fix.LABEL_NODES, Fix.REMOVE_TAINT)
-        yield replace(remedy, commands=kubectl_commands_for(case, remedy.edits) if has_command else ())
+        if step.label:
+            remedy = replace(remedy, commands=(kubectl("label", "node", *names, step.label, "--overwrite"),))
+        elif step.kind in (Fix.UNCORDON, Fix.REMOVE_TAINT):
+            remedy = replace(remedy, commands=kubectl_commands_for(case, remedy.edits))
+        yield remedy
 
 
 def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
@@ -167,10 +185,10 @@ def _step_that_undoes(of_field: Sequence[Change]) -> _NodeStep:
     path = of_field[0].fields[0].path
     match path:
         case ("metadata", "labels", str(key)) if old is None:
-            return _NodeStep(Fix.LABEL_NODES, f"remove the label {key} from")
+            return _NodeStep(Fix.LABEL_NODES, f"remove the label {key} from", label=f"{key}-")
         case ("metadata", "labels", str(key)):
             misdescribes = new is not None and DESCRIBES_HARDWARE.search(key) is not None
-            return _NodeStep(Fix.LABEL_NODES, "label", f" {key}={old} again", misdescribes)
+            return _NodeStep(Fix.LABEL_NODES, "label", f" {key}={old} again", misdescribes, f"{key}={old}")
         case ("spec", "unschedulable"):
             return _NodeStep(Fix.UNCORDON, "uncordon")
         case ("spec", "taints", _) if old is None:
@@ -212,7 +230,11 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
     if restored is None:
         return remedy(kind=Fix.UNDO_PROTECTION, phrase=("delete ", ref), edits=(DeleteObject(kind, ref.key),))
     if today is None:
-        return remedy(kind=Fix.UNDO, phrase=("create ", ref, " again"), edits=(_recreating_edit(changes),))
+        return remedy(
+            kind=Fix.CREATE_OBJECT,
+            phrase=("create ", ref, " again as it was"),
+            edits=(_recreating_edit(changes),),
+        )
     if kind == SCHEDULER_CONFIGURATION:
         words = "undo the change of the scheduler's configuration"
         return Remedy(kind=Fix.CONFIGURE, phrase=(words,), edits=(Configure(restored),))
@@ -239,7 +261,7 @@ def _describe_reset(ref: Ref, path: FieldPath, old: object) -> Phrase:
 def _reset_commands(
     case: Case, changes: Sequence[Change], old_values: Mapping[FieldPath, object]
 ) -> tuple[str, ...]:
-    """Return commands only for plain values outside lists: a log may lack parts of a list or a map."""
+    """Return commands only for plain values outside lists and the status. A log may lack parts of a list."""
     kind, ref = changes[0].kind, changes[0].ref
     if kind in SCHEDULED_KINDS:
         group = case.state.group_of(ref.subject)
@@ -248,7 +270,7 @@ def _reset_commands(
     commands = []
     for path, old in old_values.items():
         names = [step for step in path if isinstance(step, str)]
-        if len(names) < len(path) or isinstance(old, dict | list):
+        if len(names) < len(path) or isinstance(old, dict | list) or path[0] == "status":
             return ()
         commands.append(kubectl_set_field(ref, names, old, group=kind.partition(".")[2]))
     return tuple(commands)
@@ -258,8 +280,9 @@ def _service_remedies(growths: Sequence[Change]) -> Iterator[Remedy]:
     """Yield a remedy for each service. It has no command, since `kubectl scale` may end other Pods."""
     for service in dict.fromkeys(change.ref for change in growths):
         pods = [key for change in growths if change.ref == service for key in change.pods]
+        is_new = any(change.ref == service and not change.pods_before for change in growths)
         yield Remedy(
-            kind=Fix.SCALE_BACK,
+            kind=Fix.STOP_NEW_SERVICE if is_new else Fix.SCALE_BACK,
             phrase=(f"move or stop the {count_noun(len(pods), 'new Pod')} of ", service),
             edits=tuple(DeleteObject("Pod", key) for key in pods),
             subjects=(service.subject,),

@@ -181,6 +181,7 @@ LEFT_OUT = frozenset(
         *("apiVersion", "uid", "namespace", "name", "kind"),  # said by the title
         *("lane", "phase", "hold", "wokenBy", "time", "nextTry"),  # said by the note, or in another form
         *("outlook", "shortage"),  # the headline, as one word for scripts
+        *("action", "field"),  # of a change, whose summary says them
         *("outcome", "proof", "plugin", "preemptionMayHelp", "subjects", "from", "to", "evicts"),
         *("pods", "resource", "domain", "topologyKey", "objects"),  # of a cause, whose text says them
     }

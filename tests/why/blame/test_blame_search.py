@@ -156,3 +156,19 @@ def test_search_that_is_cut_short_says_so(ask, monkeypatch):
     answer = ask(*POOL, node("n2", pool="serving"))
     assert blamed(answer) == []
     assert answer.changes_limits == ("the search ended before all changes were tested",)
+
+
+def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
+    answer = ask(*POOL, *(node(name, pool="serving") for name in ("n0", "n1", "n2")), pods=2)
+    assert answer.changes[0].summary.endswith("n[1-2]; so did 1 other node")
+    labelling = [each.commands for each in answer.would_help if each.kind == "labelNodes"]
+    assert labelling == [("kubectl label node n1 n2 pool=train --overwrite",)]
+
+
+def test_scaling_a_service_back_comes_before_a_smaller_job(ask):
+    old = running_pod("StatefulSet", "chat", "n0", {"cpu": "1"})
+    new = created(running_pod("StatefulSet", "chat", "n1", {"cpu": "95"}), NOON)
+    answer = ask(*POOL, old, new, made=3)
+    assert blamed(answer) == ["StatefulSet chat grew from 1 to 2 Pods"]
+    assert answer.would_help[0].kind == "scaleBack"
+    assert [loss.pods for loss in answer.would_help[0].loses] == [1]
