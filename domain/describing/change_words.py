@@ -161,7 +161,8 @@ def _describe_switched_plugin(field: FieldChange) -> str | None:
     match field.path:
         case (*_, "plugins", str(point), "enabled" | "disabled" as state, ListItem() as plugin):
             is_enabled = (state == "enabled") == (field.before is None)
-            return f"{'enabled' if is_enabled else 'disabled'} the {point} plugin {dict(plugin.identity)['name']}"
+            verb = "enabled" if is_enabled else "disabled"
+            return f"{verb} the {point} plugin {dict(plugin.identity)['name']}"
         case _:
             return None
 

@@ -55,6 +55,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     if any(_have_preempted_the_job(case, pods) for pods in by_job.values()):
         return None
     for job, pods in sorted(by_job.items()):
+        if trims_services and job.subject in remedy.subjects:
+            continue  # it ran without these Pods before
         view = case.for_other_job(job).job
         if len(view.bound) - len(pods) >= (needed_pod_count(view) or len(view.bound)) or len(
             view.bound

@@ -13,7 +13,7 @@ from ganger.domain.findings.changes import SCHEDULER_CONFIGURATION, Action, Chan
 from ganger.domain.findings.commands import kubectl, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Configure, DeleteObject, Edit, Manifest, PutObject
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
+from ganger.domain.findings.phrase import Phrase, Private, Ref, join_phrases
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.kube.taints import (
     Taint,
@@ -251,11 +251,12 @@ def _object_remedy(case: Case, today: Manifest | None, changes: Sequence[Change]
 
 
 def _describe_reset(ref: Ref, path: FieldPath, old: object) -> Phrase:
+    field = Private(ref, field_name(path), "a field")
     if old is None:
-        return f"remove {field_name(path)} from ", ref
+        return "remove ", field, " from ", ref
     if isinstance(old, dict | list | bool):
-        return f"undo the change of {field_name(path)} of ", ref
-    return f"set {field_name(path)} of ", ref, f" back to {old}"
+        return "undo the change of ", field, " of ", ref
+    return "set ", field, " of ", ref, " back to ", Private(ref, str(old), "its old value")
 
 
 def _reset_commands(
