@@ -1,8 +1,9 @@
 """The room on each node: now, at best, and if it were empty. Arrays have one element for each node."""
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
 from msgspec.structs import replace
@@ -10,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
-from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.resources import PODS, Amount
 from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
@@ -20,6 +21,8 @@ from ganger.domain.nodes.pods_that_fit import count_pods_that_fit_per_node
 from ganger.domain.state.objects import Pod
 
 _UNLIMITED: Final = 1_000_000
+_RowsByRequests: TypeAlias = dict[tuple[tuple[str, Amount], ...], list[int]]
+"""The row of each Pod's node, by the Pod's requests."""
 
 
 class NodeAccess(NamedTuple):
@@ -89,7 +92,9 @@ class NodeCapacity:
         if (resource, horizon) not in self._free:
             usage = {Horizon.NOW: self._now, Horizon.AT_BEST: self._at_best}.get(horizon)
             if usage is None or resource not in usage.columns.column:
-                free = self._without_requests(self.after_daemons(resource), resource, self.own)
+                free = _without_requests(
+                    self.after_daemons(resource), resource, self._rows_by_requests(self.own)
+                )
             else:
                 free = usage.free(usage.columns.column[resource])
             if horizon is Horizon.AT_BEST:  # on that copy, a Job of the same tree may have run and ended
@@ -102,7 +107,7 @@ class NodeCapacity:
 
     def after_daemons(self, resource: str) -> AmountArray:
         if resource not in self._after_daemons:
-            left = self._without_requests(self.allocatable(resource), resource, self.daemons)
+            left = _without_requests(self.allocatable(resource), resource, self._daemon_rows)
             self._after_daemons[resource] = left
         return self._after_daemons[resource]
 
@@ -111,15 +116,17 @@ class NodeCapacity:
             return np.zeros(len(self.columns), dtype=np.int64)
         return table[self.columns.column[resource]]
 
-    def _without_requests(self, amounts: AmountArray, resource: str, pods: Sequence[Pod]) -> AmountArray:
-        if not pods:
-            return amounts
-        left = amounts.tolist()
-        requests = {shape: request_of(shape, resource) for shape in {pod.spec.shape for pod in pods}}
+    @cached_property
+    def _daemon_rows(self) -> _RowsByRequests:
+        return self._rows_by_requests(self.daemons)
+
+    def _rows_by_requests(self, pods: Sequence[Pod]) -> _RowsByRequests:
+        rows: _RowsByRequests = defaultdict(list)
+        row_of = self.columns.row
         for pod in pods:
-            if (row := self.columns.row.get(pod.node or "")) is not None:
-                left[row] = max(left[row] - requests[pod.spec.shape], 0)
-        return amount_array(left)
+            if (row := row_of.get(pod.node or "")) is not None:
+                rows[pod.spec.shape.requests].append(row)
+        return rows
 
     def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
         limits = []
@@ -127,6 +134,17 @@ class NodeCapacity:
             request = request_of(shape, resource)
             limits.append((amounts.astype(object) if request > MAX_INT64_AMOUNT else amounts, request))
         return count_pods_that_fit_per_node(limits, self.access(shape).allowed * _UNLIMITED)
+
+
+def _without_requests(amounts: AmountArray, resource: str, pods: _RowsByRequests) -> AmountArray:
+    if not pods:
+        return amounts
+    left = amounts.tolist()
+    for requests, rows in pods.items():
+        request = 1 if resource == PODS else int(dict(requests).get(resource, 0))
+        for row in rows:
+            left[row] -= request
+    return amount_array([max(amount, 0) for amount in left])
 
 
 def requests_of(shape: PodShape) -> dict[str, int]:
