@@ -33,7 +33,7 @@ _FIRST_BATCHES: Final = 8
 """Changes can make up for each other within a batch, so the search begins with several batches."""
 _FEW_CHANGES: Final = 4
 """A batch of this size is split even if it makes no difference as a whole."""
-_CUT_SHORT: Final = "the search ended before all changes were tested"
+CUT_SHORT: Final = "the search ended before all changes were tested"
 
 
 def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Blame:
@@ -53,7 +53,7 @@ def blame_of(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> B
         with budget_interrupts_cel(budget):
             blamed = _BlameSearch(later, findings, changes, budget).run()
     except BudgetExhausted:
-        return Blame(limits=(_CUT_SHORT,))
+        return Blame(limits=(CUT_SHORT,))
     return Blame(_with_other_nodes(blamed, changes)) if blamed else Blame(limits=logged.limits)
 
 

@@ -195,8 +195,8 @@ class PastJob:
 
 
 def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
-    """Return the blame. Its only limit can be an error, since a story already names its gaps and prunes."""
-    from ganger.why.blame.search import blame_of
+    """Return the blame, without the limits of gaps and prunes, which a story already names."""
+    from ganger.why.blame.search import CUT_SHORT, blame_of
 
     budget = SearchBudget(None)
     budget.scale_to_cluster(case.state)
@@ -207,7 +207,7 @@ def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:
         return Blame(limits=("a plugin of the scheduler cannot be used",))
     if error := budget.failures.get("changes"):
         return Blame(limits=(f"the search failed with {error}, which is a fault of ganger",))
-    return Blame(blame.changes)
+    return blame if CUT_SHORT in blame.limits else Blame(blame.changes)
 
 
 def _findings_with_holders(case: Case) -> list[Finding]:
