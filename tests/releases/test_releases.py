@@ -48,6 +48,8 @@ NEVER_SERVED = re.compile(
 OTHER_RULES = {("dd2e532", "racks"), ("dd2e532", "claims")}
 """The clusters which today's rules decide differently."""
 
+DIFF_LACKED_RECORDED_KINDS = ("73a9ef0b", "4db36eea", "85183abc", "360d9650", "a8549076", "3061e3c7")
+"""The releases whose `diff` wrongly left out jobs, quotas and queues. These now follow its objects."""
 _WHY_HELD = "--cluster observed why podgroup {} -n default --deadline 0 --at 28 -o json"
 
 CORRECTED: dict[tuple[str, str], set[str]] = {
@@ -261,7 +263,10 @@ def test_commands_give_compatible_json_on_stores_of_earlier_releases(ganger, rel
         assert code == then["code"], f"{ask}: {err}"
         # Snapshots of an earlier format are not used, so they are not compared.
         corrected = {".snapshots", *CORRECTED.get((release, ask), ())}
-        differences = breaking_changes(then["json"], json.loads(out))
+        now = json.loads(out)
+        if words[1:3] == ["observed", "diff"] and release in DIFF_LACKED_RECORDED_KINDS:
+            del now["objects"][len(then["json"]["objects"]) :]
+        differences = breaking_changes(then["json"], now)
         found += [f"{ask}: {each}" for each in differences if each.partition(":")[0] not in corrected]
     assert not found, "\n".join(found)
 
