@@ -22,7 +22,7 @@ from ganger.domain.kube.taints import (
     is_safe_to_tolerate,
     parse_taint,
 )
-from ganger.domain.kube.wording import by_count, count_noun, first_few
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.blame.last_run import job_undo_edits
 from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -281,10 +281,11 @@ def _service_remedies(growths: Sequence[Change]) -> Iterator[Remedy]:
     """Yield a remedy for each service. It has no command, since `kubectl scale` may end other Pods."""
     for service in dict.fromkeys(change.ref for change in growths):
         pods = [key for change in growths if change.ref == service for key in change.pods]
+        new_pods = by_count(len(pods), "new Pod", f"{len(pods)} new Pods")
         is_new = any(change.ref == service and not change.pods_before for change in growths)
         yield Remedy(
             kind=Fix.STOP_NEW_SERVICE if is_new else Fix.SCALE_BACK,
-            phrase=(f"move or stop the {count_noun(len(pods), 'new Pod')} of ", service),
+            phrase=(f"move or stop the {new_pods} of ", service),
             edits=tuple(DeleteObject("Pod", key) for key in pods),
             subjects=(service.subject,),
             evicts=tuple(pods),
