@@ -29,6 +29,7 @@ from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.checks.shortage.capacity import requests_of
 from ganger.why.counterfactuals.protected_pods import is_daemon_set
 
 _SURGE_US: Final = 3_600 * SECOND
@@ -159,7 +160,7 @@ def with_room_for_daemon_sets(case: Case, change: Change) -> Change:
     model = max(others, key=lambda other: len(other.labels.items() & node.labels.items()), default=node)
     taken = Counter[str]()
     for pod in daemons.get(model.name, ()):
-        taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
+        taken.update(requests_of(pod.spec.shape))
     for name in taken.keys() & node.allocatable.keys():
         left = max(int(node.allocatable[name]) - taken[name], 0)
         manifest["status"]["allocatable"][name] = to_quantity(name, left)
