@@ -1,0 +1,84 @@
+"""The stops of a job: the times at which it lost Pods that had nodes, against its will."""
+
+import enum
+
+import msgspec
+
+from ganger.domain.findings.finding import Quoted
+
+
+class StopCause(enum.StrEnum):
+    """Why a job was stopped."""
+
+    PREEMPTED_BY_SCHEDULER = "preemptedByScheduler"
+    PREEMPTED_BY_QUEUE = "preemptedByQueue"
+    EVICTED_BY_QUEUE = "evictedByQueue"
+    """A queue took the job's quota back for no other job, as after a timeout."""
+    EVICTED_BY_KUBELET = "evictedByKubelet"
+    DRAINED = "drained"
+    """A Pod was evicted from a cordoned node."""
+    SCALED_DOWN = "scaledDown"
+    """An autoscaler evicted a Pod to remove its node."""
+    EVICTED = "evicted"
+    """A Pod was evicted in another way, or the source does not show by whom."""
+    NODE_LOST = "nodeLost"
+    PROBE_FAILED = "probeFailed"
+    CONTAINER_FAILED = "containerFailed"
+    RESTARTED_BY_OPERATOR = "restartedByOperator"
+
+
+class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What one condition, Event, status or counter says about a stop. A stop can have several signs."""
+
+    at: int
+    """The time in microseconds. For a counter, it is that of the last stop."""
+    cause: StopCause
+    by: str = ""
+    """The program that caused the stop, such as `kueue`; empty if the sign does not name it."""
+    preemptor: tuple[str, ...] = ()
+    """The subjects or uids by which the sign names what got the room."""
+    detail: str = ""
+    """What tells stops of one cause apart, such as `ephemeral-storage`, `startup` or `OOMKilled`."""
+    container: str = ""
+    named_pod: str = ""
+    """The name of the Pod that a sign about a whole job gives as the first."""
+    count: int = 1
+    """How many such stops the object has had so far, including this one."""
+    said: Quoted | None = None
+
+
+class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One stop of a job. Times are in microseconds. A field that the source does not show has its default."""
+
+    at: int
+    cause: StopCause
+    by: str = ""
+    """The program that caused the stop."""
+    preemptor: str | None = None
+    """The subject of the job that got the room."""
+    detail: str = ""
+    container: str = ""
+    pod: str = ""
+    """The name of the first Pod that ended."""
+    pod_uid: str = ""
+    node: str = ""
+    """The node of that Pod."""
+    pods: tuple[str, ...] = ()
+    """The names of all Pods that ended in this stop."""
+    had_peers_elsewhere: bool = False
+    """Whether other Pods of the job ran on other nodes at that time."""
+    ran_for: int | None = None
+    """How long the job had run since its last start."""
+    position: int = 0
+    """The position of the log's first event that shows the stop."""
+    said: Quoted | None = None
+
+
+class JobStops(msgspec.Struct, frozen=True, kw_only=True):
+    """All known stops of a job, the oldest first."""
+
+    stops: tuple[Stop, ...] = ()
+    undated: tuple[tuple[StopCause, int], ...] = ()
+    """The numbers of further stops, which only a counter shows."""
+    is_complete: bool = False
+    """Whether the source has followed the job's whole life. If not, the job had at least these stops."""
