@@ -14,6 +14,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, guessed_gpu_shares_note
@@ -120,11 +121,23 @@ def build_report(
 class _JobGroupTotals:
     """The sums of one group of jobs. `used` is in GPUs times microseconds."""
 
-    __slots__ = ("not_started", "preemptions", "queue", "scheduling", "startup", "used", "waits")
+    __slots__ = (
+        "after_stops",
+        "not_started",
+        "preemptions",
+        "queue",
+        "scheduling",
+        "startup",
+        "stops",
+        "used",
+        "waits",
+    )
 
     def __init__(self) -> None:
         self.not_started = self.preemptions = self.queue = self.scheduling = self.startup = self.used = 0
         self.waits: list[int] = []
+        self.stops: list[tuple[StopCause, int]] = []
+        self.after_stops = 0
 
     @classmethod
     def total_of(cls, groups: Collection["_JobGroupTotals"]) -> "_JobGroupTotals":
@@ -141,6 +154,9 @@ class _JobGroupTotals:
         self.waits.append(queue + scheduling + startup)
         self.not_started += job.started is None
         self.preemptions += len(job.preempted)
+        self.stops += job.stops
+        for begin, end in job.waits_after_stops:
+            self.after_stops += max((end or now) - begin, 0)
 
     def to_report_group(self, name: str) -> ReportGroup:
         seconds = WaitFigures()
@@ -148,8 +164,19 @@ class _JobGroupTotals:
             figures = sum(waits) // len(waits), percentile(waits, 50), percentile(waits, 95), waits[-1]
             seconds = WaitFigures(*[(each + 500) // 1000 / 1000 for each in figures])
         parts = WaitHours(_to_hours(self.queue), _to_hours(self.scheduling), _to_hours(self.startup))
-        return ReportGroup(
+        group = ReportGroup(
             name, len(waits), self.not_started, self.preemptions, _to_gpu_hours(self.used), seconds, parts
+        )
+        if not self.stops:
+            return group
+        by_cause = Counter[str]()
+        for cause, count in sorted(self.stops):
+            by_cause[cause.value] += count
+        return replace(
+            group,
+            stops=by_cause.total(),
+            stops_by_cause=dict(by_cause.most_common()),
+            wait_after_stops_hours=_to_hours(self.after_stops),
         )
 
 

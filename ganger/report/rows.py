@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState
 from ganger.domain.kube.taints import Taint
@@ -68,6 +69,10 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     labels: dict[str, str] = {}
     unknown: tuple[str, ...] = ()
     """The resources of its Pods whose share of a card is a guess."""
+    stops: tuple[tuple[StopCause, int], ...] = ()
+    """The number of its stops for each cause."""
+    waits_after_stops: tuple[tuple[int, int | None], ...] = ()
+    """The beginning and the end of each wait that followed a stop. All are after its first start."""
 
     @property
     def lifecycle(self) -> JobLifecycle:

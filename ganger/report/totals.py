@@ -8,6 +8,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import astuple
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import CARD, Gpus
 
 GroupBy: TypeAlias = str
@@ -26,10 +27,13 @@ JOB_COLUMNS: Final = (
     *("exact_gpus", "model", "stage"),
 )
 _MORE_COLUMNS: Final = {"job": JOB_COLUMNS, "model": ("allocatable_gpu_hours",)}
+CAUSE_COLUMNS: Final = {f"stops_{cause.name.lower()}": cause for cause in StopCause}
+_STOP_COLUMNS: Final = ("stops", "wait_after_stops_hours", *CAUSE_COLUMNS)
+"""They follow the columns of a grouping, which scripts may read by their position."""
 
 
 def report_columns(by: GroupBy) -> tuple[str, ...]:
-    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()))
+    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()), *_STOP_COLUMNS)
 
 
 def grouping_label_key(by: GroupBy) -> str | None:
@@ -97,7 +101,7 @@ class WaitHours(msgspec.Struct, frozen=True, gc=False):
 class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The figures of a group of jobs. All but `gpuHours` are about the jobs created in the window.
 
-    The fields from `namespace` on are there only for some groupings.
+    The fields from `namespace` to `allocatableGpuHours` are there only for some groupings.
     """
 
     name: str
@@ -136,6 +140,12 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """`queued`, `scheduling`, `starting`, `running` or `ended`, as of the last event. Only with `by=job`."""
     allocatable_gpu_hours: float | UnsetType = UNSET
     """What the nodes offered of this model. Only with `by=model`."""
+    stops: int = 0
+    """How often these jobs were stopped, for any cause, however many Pods they lost each time."""
+    stops_by_cause: dict[str, int] = {}
+    """The number of stops for each cause that occurred, such as `drained`, the most frequent first."""
+    wait_after_stops_hours: float = 0
+    """The hours that jobs which had started waited to run again after a stop. No other wait includes them."""
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):
@@ -166,7 +176,10 @@ def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
     more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
-    return dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
+    row = dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
+    by_cause = (group.stops_by_cause.get(cause, 0) for cause in CAUSE_COLUMNS.values())
+    stops = group.stops, group.wait_after_stops_hours, *by_cause
+    return row | dict(zip(_STOP_COLUMNS, stops, strict=True))
 
 
 # How `report` and `plan` sum up waits, and group jobs by size.
