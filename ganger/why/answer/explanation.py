@@ -28,7 +28,8 @@ from ganger.domain.describing.figures import (
 )
 from ganger.domain.findings.finding import Loss, Outlook
 from ganger.domain.findings.remedy_kinds import Fix
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownWarning
+from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownQuote, ShownWarning
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.version_rules import ClusterVersion, Evidence
 
 LEVELS = (0, 1, 2, 3)
@@ -128,6 +129,50 @@ class BlamedChange(ExplanationPart, frozen=True, kw_only=True):
     """The words for this change and all equal changes together. Equal changes have the same summary."""
 
 
+class ShownStop(ExplanationPart, frozen=True, kw_only=True):
+    """One stop of a job. If the end of one member has brought down its gang, that is one stop."""
+
+    time: str
+    """When the job was stopped, in RFC 3339."""
+    cause: StopCause
+    """Why the job was stopped."""
+    by: str | None = None
+    """The program that stopped the job. None if it is not known."""
+    preemptor: str | None = None
+    """The subject of the job that got the capacity, or None. Names that the reader may not see are masked."""
+    pod: str | None = None
+    """The name of the first Pod that ended. None if it is not known."""
+    node: str | None = None
+    """The node of that Pod. None if it is not known."""
+    ran_seconds: int | None = None
+    """How long the job had run since its last start, in seconds. None if that is not known."""
+    text: str
+    """The words that follow the job's name, such as `was preempted by Job hot after 40m`."""
+    said: ShownQuote | None = None
+    """What the program said. None if it said nothing, or if the reader may not see the preemptor."""
+
+
+class StopSummary(ExplanationPart, frozen=True, kw_only=True):
+    """How often a job was stopped, and what would prevent the next stop."""
+
+    count: int
+    """The number of stops. It exceeds the length of `stops` if only a counter shows some stops."""
+    at_least: bool
+    """Whether there may have been more stops, since the source has not followed the job's whole life."""
+    by_cause: dict[str, int]
+    """By cause, the number of stops."""
+    text: str
+    """These numbers in words."""
+    waits_after: str = ""
+    """The `text` of the last stop, if the job has not recovered from it and waits again. Otherwise empty."""
+    is_last_told: bool = False
+    """Whether the headline or a finding describes the last stop."""
+    suspect_node: str | None = None
+    """A node on which different Pods failed first while their peers ran elsewhere, or None."""
+    cures: tuple[HelpfulChange, ...] = ()
+    """The changes against the causes that repeat, unless `wouldHelp` has them. They are not tested."""
+
+
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
     """The version of Kubernetes by whose rules ganger evaluated the object."""
 
@@ -173,6 +218,8 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     """The causes, the main cause first."""
     titles: dict[str, str] | UnsetType = UNSET
     """By subject: what the cluster calls the groups that ganger makes of another system's gang."""
+    stop_summary: StopSummary | UnsetType = UNSET
+    """How often the job was preempted, evicted or restarted. Left out if no stop is known."""
 
     def title_of(self, subject: str, otherwise: str) -> str:
         return (self.titles or {}).get(subject, otherwise)
@@ -242,6 +289,8 @@ class Explanation(Brief, frozen=True, kw_only=True):
     """The result of preemption in the refused attempt, or None."""
     evicted: Eviction | None = None
     """Which entity preempted the object, or None."""
+    stops: tuple[ShownStop, ...] = ()
+    """The times at which the job was preempted, evicted or restarted, the oldest first."""
     looks: tuple[NodeOverview, ...] = ()
     """From level 2 on, the state of the nodes when a Pod was tried."""
     proof: str | None = None
@@ -326,4 +375,5 @@ def explanation_at_level(explanation: Explanation, level: int) -> Brief:
         started=explanation.started,
         outlook=explanation.outlook,
         findings=explanation.findings,
+        stop_summary=explanation.stop_summary,
     )

@@ -1,0 +1,82 @@
+"""The words for a job's stops, which `why`, the story, the report and the page share."""
+
+from collections import Counter
+from typing import Final, assert_never
+
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.stops import JobStops, Stop, StopCause
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.times import SECOND
+
+_CAUSE_NAMES: Final = {
+    StopCause.PREEMPTED_BY_SCHEDULER: "preempted by a scheduler",
+    StopCause.PREEMPTED_BY_QUEUE: "preempted by a queue",
+    StopCause.EVICTED_BY_QUEUE: "evicted by a queue",
+    StopCause.EVICTED_BY_KUBELET: "evicted by a kubelet",
+    StopCause.DRAINED: "evicted by a drain",
+    StopCause.SCALED_DOWN: "evicted by an autoscaler",
+    StopCause.EVICTED: "evicted",
+    StopCause.NODE_LOST: "stopped by a lost node",
+    StopCause.PROBE_FAILED: "stopped by a failed probe",
+    StopCause.CONTAINER_FAILED: "stopped by a failed container",
+    StopCause.RESTARTED_BY_OPERATOR: "restarted by the operator",
+}
+
+
+def cause_name(cause: StopCause) -> str:
+    """Return words that can label a count or follow "it was", such as `evicted by a drain`."""
+    return _CAUSE_NAMES[cause]
+
+
+def describe_stop(stop: Stop) -> Phrase:
+    """Return the words that follow the job's name, such as `was preempted by Job hot after 40m`."""
+    if stop.ran_for is None or stop.ran_for < SECOND:
+        return _describe_cause(stop)
+    return (*_describe_cause(stop), f" after {format_duration(stop.ran_for)}")
+
+
+def _describe_cause(stop: Stop) -> Phrase:
+    node = f"node {stop.node}" if stop.node else "its node"
+    container = f"container {stop.container}" if stop.container else "a container"
+    detail = f" ({stop.detail})" if stop.detail else ""
+    by = f" by {stop.by}" if stop.by else ""
+    match stop.cause:
+        case StopCause.PREEMPTED_BY_SCHEDULER | StopCause.PREEMPTED_BY_QUEUE:
+            if stop.preemptor is not None:
+                return ("was preempted by ", Ref.parse(stop.preemptor))
+            words = f"was preempted{by}"
+        case StopCause.EVICTED_BY_QUEUE | StopCause.EVICTED:
+            words = f"was evicted{by}{detail}"
+        case StopCause.EVICTED_BY_KUBELET:
+            words = f"was evicted by the kubelet of {node}{detail}"
+        case StopCause.DRAINED:
+            words = f"was evicted by a drain of {node}"
+        case StopCause.SCALED_DOWN:
+            words = f"was evicted by {stop.by or 'an autoscaler'} to remove {node}"
+        case StopCause.NODE_LOST:
+            words = f"lost {node}"
+        case StopCause.PROBE_FAILED:
+            words = f"was stopped by a failed {probe_name(stop)} of {container}"
+        case StopCause.CONTAINER_FAILED:
+            words = f"was stopped by a failure of {container}{detail}"
+        case StopCause.RESTARTED_BY_OPERATOR:
+            words = f"was restarted by {stop.by or 'its operator'}"
+        case unknown:
+            assert_never(unknown)
+    return (words,)
+
+
+def probe_name(stop: Stop) -> str:
+    return f"{stop.detail} probe" if stop.detail else "probe"
+
+
+def count_by_cause(stops: JobStops) -> Counter[StopCause]:
+    """Count the stops of each cause, including those that only a counter shows."""
+    counts = Counter(stop.cause for stop in stops.stops)
+    for cause, count in stops.undated:
+        counts[cause] += count
+    return counts
+
+
+def how_often(count: int) -> str:
+    return {1: "once", 2: "twice"}.get(count, f"{count} times")

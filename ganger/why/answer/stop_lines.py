@@ -1,0 +1,41 @@
+"""The lines about a job's stops that the terminal, the page and the agent show."""
+
+from ganger.why.answer.explanation import Explanation, ShownStop
+from ganger.why.answer.wait_lines import format_past_time
+
+
+def stops_line(answer: Explanation) -> str:
+    """Return how often the job was stopped, and the last stop; empty if no stop is known."""
+    summary = answer.stop_summary
+    if not summary:
+        return ""
+    if not answer.stops:
+        return summary.text
+    last = answer.stops[-1]
+    when = format_past_time(answer, last.time, exact=False)
+    if not summary.is_last_told:
+        return f"{summary.text}; {when} it {last.text}"
+    if summary.count > 1:
+        return f"{summary.text}; last {when}{_first_pod_suffix(last)}"
+    return f"{summary.text}, {when}{_first_pod_suffix(last)}"
+
+
+def all_stop_lines(answer: Explanation) -> list[str]:
+    """Return how often the job was stopped, and a line for each stop, the oldest first."""
+    summary = answer.stop_summary
+    if not summary:
+        return []
+    lines = [summary.text]
+    for stop in answer.stops:
+        when = format_past_time(answer, stop.time, exact=True)
+        lines.append(f"{when} it {stop.text}{_first_pod_suffix(stop)}")
+    if undated := summary.count - len(answer.stops):
+        lines.append(f"a counter shows {undated} of the stops, without a time")
+    return lines
+
+
+def _first_pod_suffix(stop: ShownStop) -> str:
+    if stop.pod is None:
+        return ""
+    place = "" if stop.node is None else f" on {stop.node}"
+    return f" (Pod {stop.pod}{place})"
