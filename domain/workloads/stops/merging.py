@@ -1,0 +1,382 @@
+"""The rule that merges the signs of a job and of its Pods into the job's stops.
+
+1. The signs of each Pod become incidents: each failure of a container, and at most one disruption, which
+   ends the Pod. A sign about the whole job is an incident, too.
+2. In the order of time, an incident is a part of the last stop, or begins the next stop.
+3. What a counter shows beyond these stops is counted without a date.
+
+A Pod that ends without a sign begins no stop. So scaling, rollouts and deletions by users are no stops.
+"""
+
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
+from ganger.domain.kube.times import SECOND
+
+_SAME_MOMENT_US: Final = 2 * SECOND
+"""Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
+_SAME_STOP_US: Final = 60 * SECOND
+_SLOW_END_US: Final = 11 * 60 * SECOND
+"""The time that a grace period may take, or that members may wait for a lost peer."""
+_NEVER: Final = 2**63
+
+FAILURES: Final = (StopCause.PROBE_FAILED, StopCause.CONTAINER_FAILED)
+_DISRUPTIONS: Final = (
+    StopCause.PREEMPTED_BY_QUEUE,
+    StopCause.PREEMPTED_BY_SCHEDULER,
+    StopCause.EVICTED_BY_QUEUE,
+    StopCause.SCALED_DOWN,
+    StopCause.EVICTED_BY_KUBELET,
+    StopCause.NODE_LOST,
+    StopCause.DRAINED,
+    StopCause.EVICTED,
+    StopCause.RESTARTED_BY_OPERATOR,
+)
+"""The most specific cause is the first."""
+PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.PREEMPTED_BY_SCHEDULER)
+_BY_QUEUE: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.EVICTED_BY_QUEUE)
+_REACTIONS: Final = (StopCause.RESTARTED_BY_OPERATOR, StopCause.EVICTED_BY_QUEUE)
+
+
+class PodRun(msgspec.Struct, kw_only=True, omit_defaults=True):
+    """The time of one Pod on its node. A Pod that never had a node has no run.
+
+    Times are in microseconds, and None if they are unknown. Call the methods in the order of the log.
+    """
+
+    name: str
+    uid: str = ""
+    node: str = ""
+    bound: int | None = None
+    started: int | None = None
+    ended: int | None = None
+    """When its deletion began, or when it failed or succeeded: the first of these. None while it runs."""
+    was_deleted: bool = False
+    """Whether a deletion ended it."""
+    has_succeeded: bool = False
+    """Whether its success ended it."""
+    was_cordoned: bool = False
+    """Whether its node was cordoned when it was evicted."""
+    signs: tuple[StopSign, ...] = ()
+
+    def add_sign(self, sign: StopSign) -> None:
+        """Keep a new sign, unless it is the exit code of a container that the Pod's deletion has killed."""
+        follows_deletion = self.was_deleted and sign.at > (self.ended or 0) - SECOND
+        if not (follows_deletion and sign.cause in FAILURES) and sign not in self.signs:
+            self.signs = (*self.signs, sign)
+
+    def withdraw_disruption(self) -> None:
+        """Forget an announced disruption, since the Pod's condition DisruptionTarget has become False."""
+        if self.ended is None:
+            self.signs = tuple(sign for sign in self.signs if sign.cause in FAILURES)
+
+    def end(self, at: int, *, was_deleted: bool = False, has_succeeded: bool = False) -> None:
+        """Note the Pod's end, unless it has already ended."""
+        if self.ended is None:
+            self.ended = at
+            self.was_deleted = was_deleted
+            self.has_succeeded = has_succeeded
+
+
+class _Incident(NamedTuple):
+    """A disruption or failure of one Pod, or of the whole job if `run` is None."""
+
+    at: int
+    sign: StopSign
+    run: PodRun | None = None
+    is_in_place: bool = False
+    """Whether the Pod stayed, and restarted its container."""
+
+    @property
+    def source(self) -> tuple[str, ...]:
+        """What can go down only once in a stop."""
+        if self.run is None:
+            return (self.sign.cause, self.sign.said.reason if self.sign.said else "")
+        return (self.run.name, self.run.uid, self.sign.container)
+
+
+class _RunIndex:
+    """The runs of a job, sorted by their times, so that no stop needs a search of all runs."""
+
+    def __init__(self, runs: Iterable[PodRun]) -> None:
+        self.runs = sorted(runs, key=lambda run: (run.bound or 0, run.name))
+        self._bindings = [run.bound or 0 for run in self.runs]
+        self._by_end = sorted(self.runs, key=_end_of)
+        self._starts = sorted(start for run in self.runs if (start := _start_of(run)) is not None)
+        self._longest = list(accumulate(self.runs, _two_longest_on_different_nodes, initial=[]))
+
+    def has_binding(self, after: int, until: int) -> bool:
+        return bisect_right(self._bindings, until) > bisect_right(self._bindings, after)
+
+    def survivors(self, bound_by: int, until: int) -> list[PodRun]:
+        """Return up to two runs on different nodes that lasted from `bound_by` to `until`."""
+        longest = self._longest[bisect_right(self._bindings, bound_by)]
+        return [run for run in longest if _end_of(run) >= until]
+
+    def ended_between(self, since: int, before: int) -> list[PodRun]:
+        first = bisect_left(self._by_end, since, key=_end_of)
+        return self._by_end[first : bisect_left(self._by_end, before, key=_end_of)]
+
+    def first_start_after(self, at: int) -> int:
+        index = bisect_right(self._starts, at)
+        return self._starts[index] if index < len(self._starts) else _NEVER
+
+
+def _two_longest_on_different_nodes(longest: list[PodRun], run: PodRun) -> list[PodRun]:
+    if run.bound is None:
+        return longest
+    first, *others = sorted([*longest, run], key=_end_of, reverse=True)
+    return [first, *(each for each in others if each.node != first.node)][:2]
+
+
+def _start_of(run: PodRun) -> int | None:
+    return run.bound if run.started is None else run.started
+
+
+def _end_of(run: PodRun) -> int:
+    return _NEVER if run.ended is None else run.ended
+
+
+def _first_subject(sign: StopSign) -> str | None:
+    return next((name for name in sign.preemptor if "/" in name), None)
+
+
+def merge_signs(
+    runs: Iterable[PodRun],
+    job_signs: Iterable[StopSign] = (),
+    *,
+    is_complete: bool = False,
+    find_preemptor: Callable[[StopSign], str | None] = _first_subject,
+) -> JobStops:
+    """Return the stops of a job. `job_signs` are those of its own objects, Workloads and groups.
+
+    Signs may repeat, and have any order. `is_complete` says that `runs` has each Pod that ever had a node;
+    then a sign about the whole job counts only if the job had such a Pod at that time.
+    """
+    runs = list(runs)
+    job_signs = sorted(job_signs, key=lambda sign: sign.at)
+    incidents = [incident for run in runs if run.signs for incident in _incidents_of_pod(run)]
+    if not incidents and not job_signs:
+        return JobStops(is_complete=is_complete)
+    index = _RunIndex(runs)
+    for incident in _incidents_of_job(job_signs):
+        if not is_complete or index.survivors(incident.at + SECOND, incident.at - _SAME_STOP_US):
+            incidents.append(incident)
+    groups = _group_incidents(sorted(incidents, key=_incident_order), index)
+    stops = tuple(_stops_of_groups(groups, index, find_preemptor))
+    undated = _undated_failures(incidents)
+    if not is_complete:
+        undated |= _undated_job_stops(job_signs, stops, undated.total())
+    return JobStops(stops=stops, undated=tuple(sorted(undated.items())), is_complete=is_complete)
+
+
+def _incidents_of_pod(run: PodRun) -> Iterator[_Incident]:
+    signs = sorted(run.signs, key=lambda sign: sign.at)
+    failures = [sign for sign in signs if sign.cause in FAILURES]
+    if disruption := _disruption_of(run, signs):
+        yield _Incident(_exact_time(disruption, run), disruption, run)
+        # A kubelet kills the containers first, and sets the Pod's condition afterwards.
+        failures = [sign for sign in failures if sign.at < disruption.at - _SAME_MOMENT_US]
+    distinct = _distinct_failures(failures)
+    has_failed = run.ended is not None and not (run.was_deleted or run.has_succeeded or disruption)
+    for sign in distinct:
+        is_final = has_failed and sign is distinct[-1]
+        yield _Incident(_exact_time(sign, run), sign, run, is_in_place=not is_final)
+
+
+def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
+    """Return what ended the Pod from outside, with the most specific cause; None if nothing did."""
+    if run.ended is None or run.has_succeeded:
+        return None
+    recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= run.ended - _SLOW_END_US]
+    if not recent or recent[0].at > run.ended + _SAME_MOMENT_US:
+        return None
+    timely = [sign for sign in recent if sign.at <= run.ended + _SAME_STOP_US]
+    sign = replace(_most_specific(timely), at=recent[0].at)
+    if sign.cause is StopCause.EVICTED and run.was_cordoned:
+        return replace(sign, cause=StopCause.DRAINED)
+    return sign
+
+
+def _most_specific(signs: Sequence[StopSign]) -> StopSign:
+    """Return the sign with the most specific disruption, completed by the other signs with that cause."""
+    cause = min((sign.cause for sign in signs), key=_DISRUPTIONS.index)
+    alike = [sign for sign in signs if sign.cause is cause]
+    return replace(
+        alike[0],
+        by=next((sign.by for sign in alike if sign.by), ""),
+        detail=next((sign.detail for sign in alike if sign.detail), ""),
+        named_pod=next((sign.named_pod for sign in alike if sign.named_pod), ""),
+        said=next((sign.said for sign in alike if sign.said), None),
+        preemptor=tuple(dict.fromkeys(name for sign in signs for name in sign.preemptor)),
+    )
+
+
+def _exact_time(sign: StopSign, run: PodRun) -> int:
+    """Return the time of the Pod's end if the sign has that time in whole seconds; else the sign's time."""
+    at = _end_of(run) if 0 <= _end_of(run) - sign.at < SECOND else sign.at
+    return max(at, run.bound or 0)
+
+
+def _distinct_failures(signs: Sequence[StopSign]) -> list[StopSign]:
+    """Return one sign for each failure in a Pod. A kill after a probe stands for the exit that follows."""
+    kills = {(sign.container, sign.at): sign for sign in signs if sign.cause is StopCause.PROBE_FAILED}
+    exits = {(sign.container, sign.at): sign for sign in signs if sign.cause is StopCause.CONTAINER_FAILED}
+    exit_keys = sorted(exits)
+    for container, at in kills:
+        following = bisect_left(exit_keys, (container, at - _SAME_MOMENT_US))
+        if following < len(exit_keys) and exit_keys[following] <= (container, at + _SAME_STOP_US):
+            exits.pop(exit_keys[following], None)
+    distinct = sorted([*kills.values(), *exits.values()], key=lambda sign: sign.at)
+    # The phase Failed names no container, and only repeats what a container's status says.
+    return [sign for sign in distinct if sign.container or sign.cause is StopCause.PROBE_FAILED] or distinct[
+        :1
+    ]
+
+
+def _incidents_of_job(signs: Sequence[StopSign]) -> Iterator[_Incident]:
+    for sign in dict.fromkeys(signs):
+        # An operator acts after the member that failed in the same second.
+        delay = SECOND - 1 - sign.at % SECOND if sign.cause is StopCause.RESTARTED_BY_OPERATOR else 0
+        yield _Incident(sign.at + delay, sign)
+
+
+def _incident_order(incident: _Incident) -> tuple[int, bool, tuple[str, ...]]:
+    return incident.at, incident.sign.cause in FAILURES, incident.source
+
+
+def _group_incidents(incidents: Iterable[_Incident], index: _RunIndex) -> list[list[_Incident]]:
+    groups: list[list[_Incident]] = []
+    seen: dict[tuple[str, ...], StopSign] = {}
+    for incident in incidents:
+        earlier = seen.get(incident.source)
+        is_repeat = earlier is not None and (incident.run is not None or incident.sign.count > earlier.count)
+        if not groups or is_repeat or not _is_part_of_stop(incident, groups[-1][0], index):
+            groups.append([])
+            seen.clear()
+        groups[-1].append(incident)
+        seen[incident.source] = incident.sign
+    return groups
+
+
+def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) -> bool:
+    """Whether an incident belongs to the stop that began with `first`."""
+    cause = incident.sign.cause
+    delay = incident.at - first.at
+    if incident.run is not None and (incident.run.bound or 0) > first.at:
+        return False
+    has_restarted = index.has_binding(first.at, incident.at - 1)
+    if cause in FAILURES:
+        if delay <= _SAME_STOP_US:
+            return True
+        is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
+        return delay <= _SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
+    if cause in _REACTIONS:
+        patience = _SAME_STOP_US if first.is_in_place else _SLOW_END_US
+        return delay <= patience and not index.has_binding(first.at, incident.at - _SAME_MOMENT_US)
+    if first.sign.cause in FAILURES:
+        return False
+    if cause is first.sign.cause and cause not in PREEMPTIONS and _have_same_node(incident, first):
+        return delay <= _SAME_STOP_US
+    causes = {cause, first.sign.cause}
+    is_alike = len(causes - {StopCause.EVICTED}) <= 1 or not causes.isdisjoint(_BY_QUEUE)
+    return is_alike and delay <= _SAME_STOP_US and not has_restarted
+
+
+def _have_same_node(one: _Incident, other: _Incident) -> bool:
+    return one.run is not None and other.run is not None and one.run.node == other.run.node
+
+
+def _stops_of_groups(
+    groups: Sequence[Sequence[_Incident]], index: _RunIndex, find_preemptor: Callable[[StopSign], str | None]
+) -> Iterator[Stop]:
+    times = [-1, *(group[0].at for group in groups), _NEVER]
+    for group, previous_at, next_at in zip(groups, times, times[2:], strict=False):
+        first = group[0]
+        sign = _leading_sign(group)
+        ended = _ended_runs(group, index, next_at)
+        named = (run for run in ended if sign.named_pod in ("", run.name))
+        run = first.run or next(named, PodRun(name=sign.named_pod))
+        peers = index.survivors(first.at, first.at)
+        yield Stop(
+            at=first.at if first.run else first.sign.at,
+            cause=sign.cause,
+            by=sign.by,
+            preemptor=find_preemptor(sign) if sign.preemptor else None,
+            detail=sign.detail,
+            container=sign.container,
+            pod=run.name,
+            pod_uid=run.uid,
+            node=run.node,
+            pods=tuple(sorted({each.name for each in ended})),
+            had_peers_elsewhere=bool(run.node) and any(peer.node not in ("", run.node) for peer in peers),
+            ran_for=_time_run(first, run, previous_at, index),
+            said=sign.said,
+        )
+
+
+def _leading_sign(group: Sequence[_Incident]) -> StopSign:
+    """Return the first incident's sign, with what the others add about the same disruption."""
+    first = group[0].sign
+    if first.cause in FAILURES:
+        return first
+    is_vague = first.cause in (StopCause.EVICTED, StopCause.EVICTED_BY_QUEUE)
+    causes = (first.cause, *PREEMPTIONS) if is_vague else (first.cause,)
+    return _most_specific([each.sign for each in group if each.sign.cause in causes])
+
+
+def _ended_runs(group: Sequence[_Incident], index: _RunIndex, next_at: int) -> list[PodRun]:
+    """Return the runs that went down in a stop, also those that the job's controller deleted after it."""
+    at = group[0].at
+    following = index.ended_between(min(at, group[0].sign.at), min(group[-1].at + _SAME_STOP_US, next_at))
+    deleted = [run for run in following if not run.has_succeeded and (run.bound or 0) <= at]
+    return [*(each.run for each in group if each.run), *deleted]
+
+
+def _time_run(first: _Incident, run: PodRun, previous_at: int, index: _RunIndex) -> int | None:
+    """Return for how long the job had run without a stop; None if the source does not show its start."""
+    start = _start_of(run)
+    if start is None:
+        return None
+    if first.sign.cause in FAILURES and first.sign.count > 1 and previous_at < start:
+        return None
+    if start < previous_at:
+        restart = index.first_start_after(previous_at)
+        start = restart if restart < first.at else previous_at
+    return max(0, (first.at if first.run else first.sign.at) - start)
+
+
+def _undated_failures(incidents: Sequence[_Incident]) -> Counter[StopCause]:
+    """Count the further restarts of the container with the most, since members may have failed together."""
+    dated = Counter(each.source for each in incidents)
+    dated_kills = Counter(each.source for each in incidents if each.sign.cause is StopCause.PROBE_FAILED)
+    runs = {each.source: each.run for each in incidents if each.run and each.sign.cause in FAILURES}
+    failures = kills = 0
+    for source, run in runs.items():
+        for sign in run.signs:
+            if sign.container == source[-1] and sign.cause in FAILURES:
+                undated = sign.count - dated[source]
+                failures = max(failures, undated)
+                if sign.cause is StopCause.PROBE_FAILED:
+                    kills = max(kills, sign.count - dated_kills[source])
+    kills = min(kills, failures)
+    return +Counter({StopCause.PROBE_FAILED: kills, StopCause.CONTAINER_FAILED: failures - kills})
+
+
+def _undated_job_stops(signs: Sequence[StopSign], stops: Sequence[Stop], failures: int) -> Counter[StopCause]:
+    """Count the further stops in the job's counters. A reaction may have followed any known stop."""
+    dated = Counter(stop.cause for stop in stops)
+    undated: Counter[StopCause] = Counter()
+    for sign in signs:
+        known = dated[sign.cause]
+        if sign.cause in _REACTIONS:
+            known = len(stops) + failures - dated[StopCause.PREEMPTED_BY_QUEUE]
+        undated[sign.cause] = max(undated[sign.cause], sign.count - max(known, 1))
+    return +undated
