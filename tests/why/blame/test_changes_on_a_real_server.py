@@ -1,18 +1,13 @@
 """kubectl stops three jobs. `why` names each change with its writer, and its command starts the job."""
 
 import json
-import shlex
-import subprocess
-from contextlib import contextmanager
 from datetime import UTC, datetime
-from pathlib import Path
 
 from ganger.testing.manifests import node, pod
-from support.api_servers.real_api_server import ASSETS, TIMEOUT_S, needs_assets, wait_until
+from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.cli_world import Ganger
-from support.commands.forking import Forked
-from support.commands.serving import GANGER
 from support.real_cluster.cluster import is_unschedulable, node_of, shared_cluster
+from support.real_cluster.programs import recording, run_kubectl
 
 pytestmark = needs_assets
 
@@ -22,13 +17,6 @@ CHANGES = {
     "closed": ("kubectl cordon closed", "kubectl", "cordoned"),
 }
 """A command, its manager and a word of its description, by the name of a node, of its pool and of its Job."""
-
-
-def run_kubectl(real, command):
-    program, *words = shlex.split(command)
-    assert program == "kubectl"
-    options = ["--kubeconfig", real.folder / "admin.kubeconfig", "--cache-dir", real.folder / "cache"]
-    subprocess.run([Path(ASSETS, program), *options, *words], check=True, timeout=TIMEOUT_S)
 
 
 def send_heartbeats(real):
@@ -55,19 +43,6 @@ def job_in_pool(name):
 
 def bound_nodes(pods):
     return set(filter(None, map(node_of, pods.values())))
-
-
-@contextmanager
-def recording(real, store):
-    config = str(real.folder / "admin.kubeconfig")
-    with (real.folder / "ganger-record.log").open("wb") as notes:
-        recorder = Forked([str(GANGER), "--store", store, "record", "--kubeconfig", config], stderr=notes)
-    try:
-        wait_until(lambda: "recording the API server" in real.notes(), "the recorder runs")
-        yield
-    finally:
-        recorder.kill()
-        recorder.wait(TIMEOUT_S)
 
 
 def test_why_names_each_change_and_its_writer_and_its_command_starts_the_job(tmp_path, capsys, monkeypatch):
