@@ -108,6 +108,10 @@ class Branch(EventLog):
         )
         return self._concat_events(older, own, limit, newest_first=newest_first)
 
+    def subjects_with_prefix(self, prefix: str) -> list[str]:
+        own = (subject for subject in self._ids if subject.startswith(prefix))
+        return sorted({*self.trunk.subjects_with_prefix(prefix), *own})
+
     def events_with_their_subject(
         self, names: Sequence[str], *, after: int = 0, until: int
     ) -> Iterator[tuple[str, StoredEvent]]:

@@ -244,6 +244,11 @@ class EventLog:
                 for event in self.events_at_positions(positions[start : start + PAGE]):
                     yield from ((name, event) for name in about[event.position])
 
+    def subjects_with_prefix(self, prefix: str) -> list[str]:
+        """Return the subjects that begin with `prefix`, sorted. The cost depends only on their number."""
+        with self.store.read_transaction() as connection:
+            return self._reader.subjects_with_prefix(connection, prefix)
+
     def search_object_keys(
         self, kind: str, part: str, *, page: int, newest_first: bool = False
     ) -> Iterator[str]:

@@ -149,6 +149,15 @@ class StreamReader:
         asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "after": after, "until": until}
         return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
 
+    def subjects_with_prefix(self, connection: Connection, prefix: str) -> list[str]:
+        end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
+        query = (
+            select(objects.c.subject)
+            .join_from(streams, objects, objects.c.stream_id == streams.c.id)
+            .where(streams.c.name == self._stream, objects.c.subject >= prefix, objects.c.subject < end)
+        )
+        return sorted(connection.scalars(query))
+
     def search_object_keys(
         self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
     ) -> list[str]:

@@ -44,6 +44,8 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The name of the Pod that a sign about a whole job gives as the first."""
     count: int = 1
     """How many such stops the object has had so far, including this one."""
+    position: int = 0
+    """The position of the log's first event with this sign, if its reader needs that."""
     said: Quoted | None = None
 
 

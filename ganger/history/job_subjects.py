@@ -22,7 +22,7 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.lives import log_subject_of_job
 from ganger.worker.cluster import Cluster
 
-_NAME_PREFIX_LENGTH: Final = 40
+NAME_PREFIX_LENGTH: Final = 40
 """Controllers cut a long name to fit their suffix. So many characters stay."""
 _COUNT: Final = re.compile(r'"(?:completions|replicas)":(\d+)')
 _ALL: Final = 2**31 - 1
@@ -67,6 +67,17 @@ def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
     return child
 
 
+def pods_named_after(cluster: Cluster, job: Ref) -> list[str]:
+    """Return the subjects of all Pods whose names begin with the job's, except those of other such jobs."""
+    stem = f"{job.namespace}/" + f"{job.name}-"[:NAME_PREFIX_LENGTH]
+    pods = cluster.log.subjects_with_prefix(f"{POD.name}/{stem}")
+    similar = cluster.log.subjects_with_prefix(f"{job.kind.partition('.')[0]}/{stem}") if pods else []
+    if not similar:
+        return pods
+    others = _other_jobs_with_own_names(cluster, job, [Ref.parse(each).name for each in similar])
+    return [pod for pod in pods if not _is_named_after(others, Ref.parse(pod).name, is_pod=True)]
+
+
 def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
@@ -76,7 +87,7 @@ def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
 
 
 def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
-    log, part = cluster.log, job.name[:_NAME_PREFIX_LENGTH]
+    log, part = cluster.log, job.name[:NAME_PREFIX_LENGTH]
     kinds = {
         POD.name,
         POD_GROUP.name,
@@ -108,7 +119,7 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
                 metadata = msgspec.json.decode(added.object).get("metadata", {})
                 group = added.group if isinstance(added, PodAdded) else None
                 yield _OwnedObject(
-                    subject, _owner_subjects(metadata, job), group and f"{POD_GROUP.name}/{group}"
+                    subject, owner_subjects(metadata, job), group and f"{POD_GROUP.name}/{group}"
                 )
 
 
@@ -141,7 +152,7 @@ def _is_named_after(jobs: Container[str], name: str, *, is_pod: bool) -> bool:
     return bool(stem)
 
 
-def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
+def owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
     """Return an object's owners, plus `job` if its labels or names point to that job as indirect owner.
 
     Labels and names count because the owners between the object and the job may not have been read.

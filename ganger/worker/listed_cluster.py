@@ -86,6 +86,10 @@ class UnwrittenLog(EventLog):
     ) -> Iterator[tuple[str, StoredEvent]]:
         return ((name, event) for name in names for event in self.history(name, after=after, until=until))
 
+    def subjects_with_prefix(self, prefix: str) -> list[str]:
+        subjects = self._positions_by_subject(prefix.partition("/")[0])
+        return sorted(subject for subject in subjects if subject.startswith(prefix))
+
     def search_object_keys(
         self, kind: str, part: str, *, page: int, newest_first: bool = False
     ) -> Iterator[str]:

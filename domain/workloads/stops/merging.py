@@ -166,9 +166,11 @@ def merge_signs(
     if not incidents and not job_signs:
         return JobStops(is_complete=is_complete)
     index = _RunIndex(runs)
-    for incident in _incidents_of_job(job_signs):
-        if not is_complete or index.survivors(incident.at + SECOND, incident.at - _SAME_STOP_US):
-            incidents.append(incident)
+    incidents.extend(
+        incident
+        for incident in _incidents_of_job(job_signs)
+        if not is_complete or index.survivors(incident.at + SECOND, incident.at - _SAME_STOP_US)
+    )
     groups = _group_incidents(sorted(incidents, key=_incident_order), index)
     stops = tuple(_stops_of_groups(groups, index, find_preemptor))
     undated = _undated_failures(incidents)
@@ -318,6 +320,7 @@ def _stops_of_groups(
             pods=tuple(sorted({each.name for each in ended})),
             had_peers_elsewhere=bool(run.node) and any(peer.node not in ("", run.node) for peer in peers),
             ran_for=_time_run(first, run, previous_at, index),
+            position=min(each.sign.position for each in group),
             said=sign.said,
         )
 

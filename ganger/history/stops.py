@@ -1,0 +1,352 @@
+"""Reads the stops of one job from a log or a dump.
+
+1. Read the events of the job's objects and of the Pods that may be its own. Most jobs have no sign there.
+2. Decide by uids which objects were the job's. Names decide only for a Pod of which just Events are left.
+3. Follow these Pods, and merge their signs.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import Any, Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import JobStops, StopCause, StopSign
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import parse_time_or
+from ganger.domain.workloads.jobs.job_view import JobView, view_of
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
+from ganger.domain.workloads.jobs.owners import OwnerMetadata
+from ganger.domain.workloads.jobs.ownership import ownership_index_for
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.stops.merging import FAILURES, PodRun, merge_signs
+from ganger.domain.workloads.stops.pod_names import PodNames
+from ganger.domain.workloads.stops.pod_runs import PodRuns
+from ganger.domain.workloads.stops.signs import signs_in, signs_in_object
+from ganger.history.gaps import gaps_between
+from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
+from ganger.history.lives import log_subject_of_job
+from ganger.history.preemptors import find_preemptor
+from ganger.history.recent_versions import is_dump
+from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import records_of
+
+_GROUP_KINDS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
+_TYPES_WITH_SIGNS: Final = ("PodEvicted", "VerdictObserved", "ObjectObserved")
+_UNREAD_TYPES: Final = ("GroupAttempted", "Advised")
+
+
+class _LoggedObject(NamedTuple):
+    """An object as an event shows it. `group` is the subject of a Pod's group."""
+
+    subject: str
+    metadata: Mapping[str, Any]
+    created: int
+    position: int
+    group: str | None
+
+
+def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
+    """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
+    return _StopReader(cluster, state, _view_with_stops(cluster, state, job)).read()
+
+
+def _view_with_stops(cluster: Cluster, state: State, job: Ref) -> JobView:
+    """Return the view of a job. A job's only gang stands for the job, and a CronJob for its newest Job."""
+    if job.kind in (POD.name, *_GROUP_KINDS) and job.key not in records_of(state, job.kind):
+        return JobView(job)
+    view = view_of(state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
+    if job.kind == "CronJob" and len(view.parts) > 1:
+        return _view_with_stops(cluster, state, max(view.parts[1:], key=_creation_time).ref)
+    return view._replace(ref=view.parts[0].ref) if view.parts else view
+
+
+def _creation_time(part: JobPart) -> int:
+    return parse_time_or((part.manifest or {}).get("metadata", {}).get("creationTimestamp"), 0)
+
+
+class _StopReader:
+    def __init__(self, cluster: Cluster, state: State, job: JobView) -> None:
+        self._cluster = cluster
+        self._state = state
+        self._job = job
+        self._subject = log_subject_of_job(job.ref)
+        self._is_dump = is_dump(cluster, state)
+        self._stored: dict[int, StoredEvent] = {}
+        self._positions: dict[StopSign, int] = {}
+
+    def read(self) -> JobStops:
+        calm = {pod.subject: pod for pod in self._job.pods if self._is_calm(pod)}
+        self._read_events(self._object_subjects())
+        if self._is_dump:
+            self._read_events(pod.subject for pod in self._job.pods if pod.subject not in calm)
+            self._read_events(self._pods_with_signs_in_events())
+        elif self._job.parts:
+            pods = {*pods_named_after(self._cluster, self._job.ref), *(pod.subject for pod in self._job.pods)}
+            self._read_events(pods - calm.keys())
+            # Only an earlier Pod with the name of a calm Pod can have signs.
+            self._read_events(calm, until=max((pod.manifest for pod in calm.values()), default=0))
+        if not any(map(_has_sign, self._stored.values())):
+            return JobStops(is_complete=self._is_complete(self._known_creation_time()))
+        if not self._is_dump:
+            self._read_events(calm)
+        return self._merge()
+
+    def _is_calm(self, pod: Pod) -> bool:
+        has_trouble = pod.key in self._state.read_objects.get(POD_STATUS.name, {})
+        return not (has_trouble or pod.disruption or pod.deletion or pod.phase == "Failed")
+
+    @cached_property
+    def _group_subjects(self) -> set[str]:
+        leaves = (
+            key for each in self._job.groups for key in self._state.leaf_group_keys(each.kind, each.key)
+        )
+        subjects = {*(f"PodGroup/{key}" for key in leaves), *(group.subject for group in self._job.groups)}
+        subjects.update(f"Workload/{group.key}" for group in self._job.groups if group.foreign)
+        return subjects | {self._subject} if self._job.ref.kind in _GROUP_KINDS else subjects
+
+    def _object_subjects(self) -> set[str]:
+        if self._is_dump and self._job.ref.kind == POD.name and self._job.pods:
+            return set()
+        return {
+            self._subject,
+            *self._group_subjects,
+            *(log_subject_of_job(each.ref) for each in self._job.parts),
+        }
+
+    def _pods_with_signs_in_events(self) -> Iterator[str]:
+        ref = self._job.ref
+        names = {pod.name for pod in self._job.pods}
+        for name in _pod_names_with_signs(self._state).get(ref.namespace, ()):
+            if name in names or name.startswith(ref.name[:NAME_PREFIX_LENGTH]):
+                yield f"Pod/{ref.namespace}/{name}"
+
+    def _read_events(self, subjects: Iterable[str], until: int | None = None) -> None:
+        until = self._state.position if until is None else until
+        for _, stored in self._cluster.log.events_with_their_subject(sorted(subjects), until=until):
+            if stored.type not in _UNREAD_TYPES:
+                self._stored[stored.position] = stored
+
+    def _known_creation_time(self) -> int:
+        """Return when the job was created, as far as the State shows it; else 0."""
+        if self._job.parts and self._job.parts[0].manifest:
+            return _creation_time(self._job.parts[0])
+        records: tuple[Group | Pod, ...] = (*self._job.groups, *self._job.pods)
+        return min((record.created_us for record in records), default=0)
+
+    def _is_complete(self, created: int) -> bool:
+        """Whether the log has followed the Pods without a loss since the time `created`."""
+        if self._is_dump:
+            return False
+        log = self._cluster.log
+        start = log.head_before_start()
+        if start.position and created <= start.at:
+            return False
+        if self._state.observed is None:
+            return True
+        if not start.position and created + SECOND <= self._cluster.event(1).at:
+            return False
+        gaps = (each.gap for each in gaps_between(log, created + SECOND, self._state.at))
+        return not any(gap.lost and POD.plural in gap.kinds for gap in gaps)
+
+    def _merge(self) -> JobStops:
+        events = [EVENT_READER.decode_event(each.type, each.line) for _, each in sorted(self._stored.items())]
+        objects = _logged_objects(events)
+        own = self._own_uids(objects)
+        created = min(
+            (objects[uid].created for uid in own if uid in objects), default=self._known_creation_time()
+        )
+        runs, job_signs = self._collect_signs(events, objects, own, created)
+        self._mark_cordoned(runs)
+        merged = merge_signs(
+            runs, job_signs, is_complete=self._is_complete(created), find_preemptor=self._find_preemptor
+        )
+        facts = self._job.parts[0].facts if self._job.parts else None
+        succeeded = facts.succeeded.since if facts and facts.succeeded else 0
+        return replace(
+            merged, stops=tuple(each for each in merged.stops if not 0 < succeeded <= each.at - SECOND)
+        )
+
+    def _own_uids(self, objects: Mapping[str, _LoggedObject]) -> set[str]:
+        """Return the uids of the job and of all objects that it has had."""
+        job = self._job
+        newest = {each.subject: uid for uid, each in objects.items()}
+        own = {*(part.uid for part in job.parts), *(pod.uid for pod in job.pods)}
+        own.update(newest[subject] for subject in (self._subject, *self._group_subjects) if subject in newest)
+        if job.parts:
+            own.update(_descendants(job, objects, newest.get(self._subject), own))
+        elif job.ref.kind in _GROUP_KINDS:
+            since = self._end_of_earlier_group(objects.get(newest.get(self._subject, "")))
+            members = {uid: each for uid, each in objects.items() if each.group in self._group_subjects}
+            own.update(uid for uid, each in members.items() if each.position > since)
+        return own - {""}
+
+    def _end_of_earlier_group(self, group: _LoggedObject | None) -> int:
+        """Return the position at which an earlier group with the job's name was deleted; 0 if none was."""
+        deletions = (each.position for each in self._stored.values() if each.type.endswith("GroupDeleted"))
+        return max((each for each in deletions if group and each < group.position), default=0)
+
+    def _collect_signs(
+        self, events: Sequence[ev.Event], objects: Mapping[str, _LoggedObject], own: set[str], created: int
+    ) -> tuple[list[PodRun], list[StopSign]]:
+        """Return the runs of the job's Pods with their signs, and the signs about the whole job."""
+        followed = PodRuns()
+        for pod in self._job.pods:
+            if pod.uid not in objects:
+                followed.add_stored_pod(pod)
+        unseen: dict[str, PodRun] = {}
+        job_signs = []
+        for event in events:
+            followed.apply(event)
+            for subject, uid, found in signs_in(event):
+                sign = replace(found, position=self._positions.setdefault(found, event.position))
+                ref = Ref.parse(subject)
+                if ref.kind != POD.name:
+                    if uid in own or (uid == ref.key and sign.at >= created):
+                        job_signs.append(sign)
+                elif run := followed.find(ref.key, uid):
+                    run.add_sign(sign)
+                else:
+                    unseen.setdefault(uid, PodRun(name=ref.name, uid=uid)).add_sign(sign)
+        runs = [run for uid, run in followed.by_uid.items() if uid in own and run.node]
+        for uid, run in unseen.items():
+            if uid in followed.by_uid:  # Its Events were listed before it.
+                followed.by_uid[uid].signs += run.signs
+            elif min(sign.at for sign in run.signs) > created and self._has_pod_named(run.name):
+                runs.append(_ended_by_signs(run))
+        if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
+            runs = [_ended_by_signs(run) for run in runs]
+        return runs, job_signs
+
+    def _has_pod_named(self, name: str) -> bool:
+        return name in self._pod_names and not any(name in other for other in self._pod_names_of_similar_jobs)
+
+    @cached_property
+    def _pod_names(self) -> PodNames:
+        return PodNames(self._job)
+
+    @cached_property
+    def _pod_names_of_similar_jobs(self) -> list[PodNames]:
+        makers = OwnerLookup.for_cluster(self._cluster)
+        stem = self._job.ref.name[:NAME_PREFIX_LENGTH]
+        own = {part.ref for part in self._job.parts}
+        views = (
+            view_of(self._state, self._cluster.manifests_at, ref, makers)
+            for ref, node in ownership_index_for(self._state, makers, self._job.ref.namespace).jobs.items()
+            if node.parent is None and (ref.name.startswith(stem) or stem.startswith(ref.name))
+        )
+        return [PodNames(view) for view in views if own.isdisjoint(part.ref for part in view.parts)]
+
+    def _mark_cordoned(self, runs: Iterable[PodRun]) -> None:
+        for run in runs:
+            eviction = next((sign for sign in run.signs if sign.cause is StopCause.EVICTED), None)
+            if eviction and run.node:
+                # Nodes have their own watch, and a list may have them after the Pods.
+                soon = self._cluster.log.position_at(self._stored[eviction.position].at + SECOND // 10)
+                positions = (eviction.position, min(soon, self._state.position))
+                run.was_cordoned = any(_was_cordoned(self._cluster.log, run.node, each) for each in positions)
+
+    def _find_preemptor(self, sign: StopSign) -> str | None:
+        return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
+
+
+def _has_sign(stored: StoredEvent) -> bool:
+    if stored.type not in _TYPES_WITH_SIGNS and b'"Failed"' not in stored.line:
+        return False
+    return any(signs_in(EVENT_READER.decode_event(stored.type, stored.line)))
+
+
+@once_per_state
+def _pod_names_with_signs(state: State) -> dict[str, set[str]]:
+    """Return the names of the Pods whose stored Events have a sign, by namespace."""
+    names = defaultdict(set)
+    for stored in state.read_objects.get(KUBE_EVENT.name, {}).values():
+        manifest = stored.manifest
+        if manifest["about"]["kind"] == POD.name and any(signs_in_object(KUBE_EVENT.name, manifest)):
+            names[stored.key.partition("/")[0]].add(manifest["about"]["name"])
+    return names
+
+
+def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
+    """Return the objects that the events show, by uid, the oldest first."""
+    objects: dict[str, _LoggedObject] = {}
+    newest: dict[str, str] = {}
+    for event in events:
+        group = None
+        match payload := event.payload:
+            case ev.PodAdded():
+                subject = f"Pod/{payload.key}"
+                group = payload.group and f"PodGroup/{payload.group}"
+            case ev.Added():
+                subject = f"{ev.kind_of(payload)}/{payload.key}"
+            case ev.ObjectObserved() if payload.kind not in (KUBE_EVENT.name, POD_STATUS.name):
+                subject = f"{payload.kind.partition('.')[0]}/{payload.key}"
+            case ev.PodUpdated(key=key, group=str(joined)) if uid := newest.get(f"Pod/{key}"):
+                objects[uid] = objects[uid]._replace(group=f"PodGroup/{joined}")
+                continue
+            case _:
+                continue
+        metadata = msgspec.json.decode(payload.object)["metadata"]
+        created = parse_time_or(metadata.get("creationTimestamp"), event.at)
+        newest[subject] = metadata.get("uid", "")
+        objects.setdefault(newest[subject], _LoggedObject(subject, metadata, created, event.position, group))
+    return objects
+
+
+def _descendants(
+    job: JobView, objects: Mapping[str, _LoggedObject], uid: str | None, known: set[str]
+) -> set[str]:
+    """Return the uids of the objects below a job. `uid` is that of its own object, if the log has that."""
+    subject = log_subject_of_job(job.ref)
+    has_uid = uid not in (None, job.ref.key)
+    created = objects[uid].created if uid else 0
+    children = defaultdict(list)
+    unread_lives = []
+    found = set(known)
+    for child, each in objects.items():
+        owners = OwnerMetadata.from_metadata(each.metadata).owners
+        for owner in owners:
+            children[owner.uid].append(child)
+        direct = [
+            one.uid for one in owners if one.uid and f"{one.kind}/{job.ref.namespace}/{one.name}" == subject
+        ]
+        if direct and not has_uid:
+            unread_lives += direct
+        # Labels and names decide only if the owner's uid cannot.
+        is_decided = bool(direct) or any(owner.uid in objects for owner in owners)
+        if not is_decided and each.created >= created and subject in owner_subjects(each.metadata, job.ref):
+            found.add(child)
+    found.update(unread_lives[-1:])
+    parents = sorted(found - {""})
+    for parent in parents:
+        parents += children.pop(parent, ())
+    return set(parents)
+
+
+def _ended_by_signs(run: PodRun) -> PodRun:
+    """End a run at its last disruption, since the source does not show its deletion."""
+    if times := [sign.at for sign in run.signs if sign.cause not in FAILURES]:
+        run.end(max(times), was_deleted=True)
+    return run
+
+
+def _was_cordoned(log: EventLog, node: str, position: int) -> bool:
+    for stored in log.history(f"Node/{node}", until=position, newest_first=True):
+        if stored.type in ("NodeAdded", "NodeUpdated"):
+            change = EVENT_READER.decode_event(stored.type, stored.line).payload
+            if isinstance(change, ev.Added | ev.Updated) and change.object is not msgspec.UNSET:
+                return bool(msgspec.json.decode(change.object).get("spec", {}).get("unschedulable"))
+    return False
