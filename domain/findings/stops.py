@@ -31,7 +31,7 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What one condition, Event, status or counter says about a stop. A stop can have several signs."""
 
     at: int
-    """The time in microseconds. For a counter, it is that of the last stop."""
+    """The time in microseconds. For a counter, it is only near that of the last stop, or 0."""
     cause: StopCause
     by: str = ""
     """The program that caused the stop, such as `kueue`; empty if the sign does not name it."""
@@ -44,6 +44,10 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The name of the Pod that a sign about a whole job gives as the first."""
     count: int = 1
     """How many such stops the object has had so far, including this one."""
+    is_counter: bool = False
+    """Whether the sign only recalls earlier stops, so that any other sign dates them better."""
+    is_no_stop: bool = False
+    """Whether the sign shows that a Pod's phase Failed is no stop, as when a kubelet rejects a new Pod."""
     position: int = 0
     """The position of the log's first event with this sign, if its reader needs that."""
     said: Quoted | None = None

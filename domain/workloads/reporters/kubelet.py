@@ -38,6 +38,7 @@ SANDBOX_FAILURES: Final = frozenset(
 PULLING: Final = "Pulling"
 PULLED: Final = "Pulled"
 STARTED: Final = "Started"
+KILLING: Final = "Killing"
 HOOK: Final = "hasPostStart"
 """Not the kubelet's: a log adds this field to the status of a container."""
 
@@ -53,6 +54,7 @@ _FAILED_STEPS: Final = frozenset({"Failed", "InspectFailed", NEVER_PULL})
 _REJECTIONS: Final = re.compile(
     r"OutOf.+|.*Affinity(Error)?|UnexpectedAdmissionError|SMTAlignmentError|NodePorts"
 )
+_PROBE_KILL: Final = re.compile(r"(Init c|C)ontainer (\S+) failed (liveness|startup) probe")
 _OUT_OF: Final = re.compile(r"OutOf(.+)")
 _NOT_FOUND: Final = re.compile(r'\b(configmap|secret)s? "([^"\s]+)" not found')
 _NO_KEY: Final = re.compile(r"ouldn't find key (\S+) in (ConfigMap|Secret) [^/\s]+/(\S+)")
@@ -150,6 +152,14 @@ class ContainerReport(NamedTuple):
     @property
     def has_crashed(self) -> bool:
         return self.waits in ("", _BACK_OFF) and self.failure is not None and not self.has_start_error
+
+
+class ProbeKill(NamedTuple):
+    """The kill of a container after its `liveness` or `startup` probe has failed."""
+
+    container: str
+    probe: str
+    is_sidecar: bool
 
 
 class MissingConfig(NamedTuple):
@@ -295,6 +305,11 @@ def find_fatal_probe_event(events: Sequence[Quoted], ended: ContainerExit) -> Qu
     The Event does not name the container. So the exit code must be one that follows SIGTERM or SIGKILL.
     """
     return next(filter(_is_fatal_probe_failure, events), None) if ended.code in (0, 137, 143) else None
+
+
+def parse_probe_kill(event: Quoted) -> ProbeKill | None:
+    kill = _PROBE_KILL.match(event.message) if event.reason == KILLING else None
+    return ProbeKill(kill[2], kill[3], is_sidecar=kill[1] != "C") if kill else None
 
 
 def _is_fatal_probe_failure(event: Quoted) -> bool:

@@ -182,6 +182,8 @@ def merge_signs(
 def _incidents_of_pod(run: PodRun) -> Iterator[_Incident]:
     signs = sorted(run.signs, key=lambda sign: sign.at)
     failures = [sign for sign in signs if sign.cause in FAILURES]
+    if any(sign.is_no_stop for sign in failures):
+        failures = [sign for sign in failures if sign.container and not sign.is_no_stop]
     if disruption := _disruption_of(run, signs):
         yield _Incident(_exact_time(disruption, run), disruption, run)
         # A kubelet kills the containers first, and sets the Pod's condition afterwards.
@@ -244,7 +246,10 @@ def _distinct_failures(signs: Sequence[StopSign]) -> list[StopSign]:
 
 
 def _incidents_of_job(signs: Sequence[StopSign]) -> Iterator[_Incident]:
+    dated_causes = {sign.cause for sign in signs if not sign.is_counter}
     for sign in dict.fromkeys(signs):
+        if sign.is_counter and (not sign.at or sign.cause in dated_causes):
+            continue
         # An operator acts after the member that failed in the same second.
         delay = SECOND - 1 - sign.at % SECOND if sign.cause is StopCause.RESTARTED_BY_OPERATOR else 0
         yield _Incident(sign.at + delay, sign)
@@ -381,5 +386,5 @@ def _undated_job_stops(signs: Sequence[StopSign], stops: Sequence[Stop], failure
         known = dated[sign.cause]
         if sign.cause in _REACTIONS:
             known = len(stops) + failures - dated[StopCause.PREEMPTED_BY_QUEUE]
-        undated[sign.cause] = max(undated[sign.cause], sign.count - max(known, 1))
+        undated[sign.cause] = max(undated[sign.cause], sign.count - max(known, 1 if sign.at else 0))
     return +undated
