@@ -5,21 +5,24 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.read_kinds.events import (
     AUTOSCALER_REASONS,
     KUBE_EVENT,
+    ROUTINE,
     SLOTS,
     SUCCESSES,
     is_eviction_event,
     stored_event_key,
 )
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, trim_message
+from ganger.domain.workloads.reporters import disruptions, other_schedulers
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.domain.workloads.reporters.karpenter import NODE_CLAIM_EVENT_NAMESPACE, is_failed_launch
-from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
+from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED, parse_probe_kill
 from ganger.domain.workloads.trimming.observed_manifests import digest_of, validate_indexable_name
 from ganger.domain.workloads.trimming.trimmed_objects import EventObjectRef, TrimmedEvent
 
@@ -30,6 +33,7 @@ MAX_OBJECTS: Final = 50_000
 _MIN_REPEAT_US: Final = 60 * SECOND
 _MAX_REPEAT_US: Final = 3600 * SECOND
 _MAX_REASON_LENGTH: Final = 128
+_MAX_COUNT: Final = 2**31 - 1
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
 _CORE_KINDS: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
 _SECRET_KIND_WORDS: Final = ("Certificate", "Secret")
@@ -48,7 +52,7 @@ class _Slot(NamedTuple):
 
 
 def is_worth_storing(event: TrimmedEvent) -> bool:
-    """Return whether to store a Kubernetes Event: an autoscaler's, a warning, or an eviction.
+    """Return whether to store a Kubernetes Event: an autoscaler's, a warning, or the cause of a stop.
 
     It must be about a Pod, a claim or a possible job, such as any custom resource. FailedScheduling is
     skipped, since the log already has it as a verdict.
@@ -57,12 +61,9 @@ def is_worth_storing(event: TrimmedEvent) -> bool:
     # Kubernetes lets a user write an Event about an object of another namespace.
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
-    if about.kind == "Pod" and (
-        event.reason in AUTOSCALER_REASONS or event.reporter.startswith(_AUTOSCALERS)
-    ):
+    if _is_of_autoscaler(event):
         return True
-    is_routine = event.type in ("", "Normal") and not is_eviction_event(event.reason, event.text)
-    if is_routine or event.reason == "FailedScheduling":
+    if event.reason == "FailedScheduling" or not (_is_warning_or_eviction(event) or _explains_stop(event)):
         return False
     if about.api_version == "v1":
         return about.kind in _CORE_KINDS
@@ -73,9 +74,27 @@ def is_worth_storing(event: TrimmedEvent) -> bool:
     return not makes_no_pods and not any(word in about.kind for word in _SECRET_KIND_WORDS)
 
 
+def _is_of_autoscaler(event: TrimmedEvent) -> bool:
+    is_theirs = event.reason in AUTOSCALER_REASONS or event.reporter.startswith(_AUTOSCALERS)
+    return is_theirs and event.subject_ref.kind == "Pod"
+
+
+def _is_warning_or_eviction(event: TrimmedEvent) -> bool:
+    return event.type not in ("", "Normal") or is_eviction_event(event.reason, event.text)
+
+
+def _explains_stop(event: TrimmedEvent) -> bool:
+    if event.reason in ROUTINE:
+        return False
+    said = Quoted(by=event.reporter, reason=event.reason, message=event.text, since=0, last=0)
+    sign = disruptions.parse_stop_event(event.subject_ref.kind, said)
+    return bool(sign or parse_probe_kill(said) or disruptions.parse_replaced_ray_pod(said.message))
+
+
 def may_be_worth_storing(event: TrimmedEvent) -> bool:
-    """Return whether a Kubernetes Event may be stored, if only to end a warning or explain a slow start."""
-    return is_worth_storing(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
+    """Return whether a Kubernetes Event may be stored, if only to end a warning or explain a wait."""
+    is_progress = event.reason in (*SUCCESSES, PULLING, STARTED)
+    return is_progress or is_worth_storing(event) or other_schedulers.may_be_scheduler_message(event)
 
 
 def _involved_object(event: TrimmedEvent) -> EventObjectRef:
@@ -109,16 +128,19 @@ class EventSlots:
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 
-    def put(self, event: TrimmedEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
+    def put(
+        self, event: TrimmedEvent, at: int, *, is_note: bool = False
+    ) -> Iterator[ObjectObserved | ObjectGone]:
         """Store a Kubernetes Event and yield the log changes, unless newer Events fill its slots.
 
-        `at` is used if the Event has no timestamp.
+        `at` is used if the Event has no timestamp. `is_note` keeps it out of the warnings in any case.
         """
         about, name = _involved_object(event), validate_indexable_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
         for each in (stored_event_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
             validate_indexable_name(each)
-        reason, message = event.reason[:_MAX_REASON_LENGTH], trim_message(event.message or event.note)
+        reason = event.reason[:_MAX_REASON_LENGTH]
+        message = trim_message(disruptions.without_program_output(event.message or event.note))
         first = event.first_time or event.last_time or event.metadata.creation_timestamp
         since = parse_rfc3339(first) if first else at
         last = max(since, parse_rfc3339(event.last_time)) if event.last_time else since
@@ -132,7 +154,10 @@ class EventSlots:
             return
         digest = digest_of(ascii((reason, message)).encode())
         new = _Slot(0, name, event.metadata.uid, reason, digest, since, last)
-        number = _choose_slot(new, slots)
+        is_stop = _explains_stop(event)
+        is_note |= is_stop and not (_is_warning_or_eviction(event) or _is_of_autoscaler(event))
+        count = event.occurrence_count if is_stop and disruptions.counts_stops(reason) else 1
+        number = _choose_slot(new, slots, is_another_stop=count > 1)
         if number is None:
             return
         key = stored_event_key(*place, number)
@@ -142,7 +167,9 @@ class EventSlots:
             {
                 "about": {"kind": about.kind, "name": about.name, "uid": place[1]},
                 "by": event.reporter,
+                **({"count": min(count, _MAX_COUNT)} if count > 1 else {}),
                 **({"eviction": eviction} if eviction else {}),
+                **({"isNote": True} if is_note else {}),
                 "last": last,
                 "message": message,
                 "metadata": {"name": key.partition("/")[2], "namespace": about.namespace, "uid": new.uid},
@@ -176,15 +203,16 @@ class EventSlots:
         yield ObjectGone(key=stored_event_key(*place, gone.number), kind=KUBE_EVENT.name, uid=gone.uid)
 
 
-def _choose_slot(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:
+def _choose_slot(new: _Slot, slots: tuple[_Slot, ...], *, is_another_stop: bool) -> int | None:
     """Return the slot number in which to store a Kubernetes Event; None to skip the Event.
 
     A repeated Event is stored again once its age has doubled, but after at least a minute and at most an
-    hour. A changed message is stored after a minute.
+    hour. A changed message is stored after a minute, and another stop at once.
     """
     if logged := next((each for each in slots if each.event == new.event), None):
         age = logged.last - logged.since if logged.digest == new.digest else 0
         is_due = new.last - logged.last >= min(max(age, _MIN_REPEAT_US), _MAX_REPEAT_US)
+        is_due |= is_another_stop and new.last > logged.last
         return logged.number if is_due or (logged.uid, logged.reason) != (new.uid, new.reason) else None
     rivals = tuple(each for each in slots if each.reason == new.reason)
     if len(rivals) < MAX_SLOTS_PER_REASON:

@@ -38,6 +38,8 @@ class KnownObject(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_time: str | None = None
     nominated: str | None = None
     owner: str | None = None
+    waits_for: str | None = None
+    """The `schedulerName`, while the Pod has no node."""
 
 
 class KnownObjects:

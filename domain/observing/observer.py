@@ -64,6 +64,7 @@ from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
 from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
+from ganger.domain.workloads.reporters.other_schedulers import explains_wait
 from ganger.domain.workloads.trimming.claim_fields import upgrade_to_v1
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
@@ -281,8 +282,10 @@ class Observer:
         phase = intern(pod.status.phase or "Pending")
         started = pod.status.start_time and intern(pod.status.start_time)
         owner = controlling_owner(pod.metadata.owner_references)
+        waits_for = None if node else intern(pod.spec.scheduler_name or "")
+        priority = pod.spec.priority or 0
         now = KnownObject(
-            uid, digest, logged, group, node, pod.spec.priority or 0, phase, started, nominated, owner
+            uid, digest, logged, group, node, priority, phase, started, nominated, owner, waits_for
         )
         wait = None if is_alone else self._waits.put_pod(key, pod, seen.object, at)
         if wait is not None and previous is not None:  # before the manifest that removes its gates
@@ -435,7 +438,22 @@ class Observer:
             or self._event_may_delay_pod_start(event)
         ):
             yield from self._only_read.events.put(event, at)
+            return key
+        if self._is_only_trace_of_scheduler(event, at):
+            yield from self._only_read.events.put(event, at, is_note=True)
         return key
+
+    def _is_only_trace_of_scheduler(self, event: TrimmedEvent, at: int) -> bool:
+        """Whether a scheduler says what no verdict has: it preempted a deleted Pod, or why a Pod waits."""
+        about = event.subject_ref
+        if about.kind != POD.name or event.metadata.namespace not in (None, about.namespace):
+            return False
+        pod = self._known.get((POD.name, about.key))
+        if pod is None or pod.uid != about.uid:
+            return event.reason == "Preempted" and is_worth_storing(event)
+        if not pod.waits_for or (event.reason == "FailedScheduling" and pod.verdicts):
+            return False
+        return explains_wait(event, pod.waits_for, at)
 
     def _event_may_delay_pod_start(self, event: TrimmedEvent) -> bool:
         """Whether `event` reports a pull or a postStart hook that a Pod may still wait for."""

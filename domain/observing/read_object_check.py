@@ -22,6 +22,8 @@ class _InvolvedObject(msgspec.Struct):
 
 class _ReadEvent(_ReadObject):
     about: _InvolvedObject
+    count: int = 1
+    eviction: dict[str, str] = {}
 
 
 class _StateOfContainer(msgspec.Struct):

@@ -20,6 +20,7 @@ from ganger.domain.gpus.fractions import RESERVES_CARD, has_kai_reservation_mark
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
 from ganger.domain.kube.gpu_names import HAMI_SCHEDULER
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
+from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
@@ -584,6 +585,8 @@ def redact_messages(payload: ev.Payload) -> ev.Payload:
                 name: _redact_unless_api_word(getattr(payload, name))
                 for name in ("condition", "reason", "status")
             }
+            if payload.message == NODE_SHUTDOWN_MESSAGE:  # nothing else tells it from a kubelet's eviction
+                return replace(payload, **words)
             return replace(payload, message=_redact_if_set(payload.message), **words)
         case ev.ClusterObserved():
             return replace(

@@ -16,14 +16,18 @@ from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind,
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
     fields(
-        "reason since last",
+        "reason since last count isNote",
         "by",
         about=fields("kind", "name uid"),
         eviction=fields("action", "name namespace"),
         message=FieldContent.TEXT,
     ),
 )
-"""Stored in one form, whichever API it comes from. Its times are in microseconds."""
+"""Stored in one form, whichever API it comes from. Its times are in microseconds.
+
+Only an Event whose occurrences are stops has a `count`. A note (`isNote`) is no warning: it is stored because
+it explains a stop, or is a message of a waiting Pod's own scheduler.
+"""
 
 SLOTS: Final = range(8)
 _SLOT_NAMES: Final = tuple(map(str, SLOTS))
@@ -44,9 +48,10 @@ def stored_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]
     return [kept[key].manifest for slot in _SLOT_NAMES if (key := stem + slot) in kept]
 
 
-def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
+def events_about(state: State, namespace: str, uid: str, *, with_notes: bool = False) -> list[Quoted]:
     """Return the stored Events about an object, the newest first."""
-    found = (each | {"by": each["by"] or _UNNAMED} for each in stored_events(state, namespace, uid))
+    stored = (each for each in stored_events(state, namespace, uid) if with_notes or "isNote" not in each)
+    found = (each | {"by": each["by"] or _UNNAMED} for each in stored)
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))
 

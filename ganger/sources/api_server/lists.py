@@ -19,8 +19,13 @@ from ganger.sources.api_server.errors import RequestRefused
 PAGE_SIZE: Final = 500
 MAX_LIST_ATTEMPTS: Final = 3
 
-_ROUTINE_REASONS: Final = "Created Killing Scheduled SuccessfulCreate SuccessfulDelete".split()
-"""The reasons of most Events. None of them is stored, so the server need not send them."""
+_ROUTINE_REASONS: Final = (
+    "Created PodBindSuccessful Scheduled SuccessfulCreate SuccessfulDelete TaskCompleted".split()
+)
+"""The reasons of most Events. None of them is stored, so the server need not send them.
+
+`Killing` is as frequent, but only its message shows whether a probe has failed.
+"""
 
 
 class _ListMeta(msgspec.Struct, frozen=True, rename="camel"):

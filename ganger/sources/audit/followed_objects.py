@@ -22,13 +22,11 @@ import msgspec
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import Writers, path_step
-from ganger.domain.observing.event_slots import is_worth_storing
+from ganger.domain.observing.event_slots import is_worth_storing, may_be_worth_storing
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
-from ganger.domain.workloads.read_kinds.events import SUCCESSES
 from ganger.domain.workloads.registry import READ_KINDS
-from ganger.domain.workloads.reporters.kubelet import STARTED
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Trimmed,
@@ -189,7 +187,7 @@ class FollowedObjects:
                 event = decode_as(seen.object, TrimmedEvent) if seen.kind == EVENT.name else None
                 if event is not None and not is_worth_storing(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
-                    if event.reason not in SUCCESSES and event.reason != STARTED:
+                    if not may_be_worth_storing(event):
                         continue
                 if where[:2] == _PODS or event is not None:
                     yield where, seen

@@ -23,6 +23,7 @@ from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KI
 from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
 from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.reporters.disruptions import without_program_output
 from ganger.domain.workloads.trimming.claim_fields import CLAIM_FIELDS
 from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
@@ -110,6 +111,7 @@ def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict
         if not may_be_worth_storing(event):
             return None
         read_fields = {**read_fields, "message": FieldContent.TEXT, "note": FieldContent.TEXT}
+        body |= {field: without_program_output(body[field]) for field in ("message", "note") if field in body}
     if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
         body["status"] = declared.narrow_status(body["status"])
     part = select_fields(body, read_fields, () if declared is None else declared.annotations)
