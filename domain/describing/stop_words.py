@@ -3,10 +3,11 @@
 from collections import Counter
 from typing import Final, assert_never
 
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.findings.stops import JobStops, Stop, StopCause
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.wording import by_count, first_few
 
 _CAUSE_NAMES: Final = {
     StopCause.PREEMPTED_BY_SCHEDULER: "preempted by a scheduler",
@@ -33,6 +34,22 @@ def describe_stop(stop: Stop) -> Phrase:
     if stop.ran_for is None or stop.ran_for < SECOND:
         return _describe_cause(stop)
     return (*_describe_cause(stop), f" after {format_duration(stop.ran_for)}")
+
+
+def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
+    """Return words such as `a, b were preempted at TIME by Job hot`; none if no Pod was ever evicted."""
+    own_faults = (StopCause.PROBE_FAILED, StopCause.CONTAINER_FAILED, StopCause.RESTARTED_BY_OPERATOR)
+    stop = next((each for each in reversed(stops.stops) if each.cause not in own_faults), None)
+    if stop is None:
+        return ()
+    victims = "it was"
+    if names_pods and stop.pods and stop.cause is not StopCause.PREEMPTED_BY_QUEUE:
+        victims = f"{first_few(stop.pods)} {by_count(len(stop.pods), 'was', 'were')}"
+    if stop.cause in (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE):
+        by: Phrase = () if stop.preemptor is None else (" by ", RefList.of(stop.preemptor))
+        return (f"{victims} preempted at {rfc3339(stop.at)}", *by)
+    reason = f" ({stop.said.reason})" if stop.said else ""
+    return (f"{victims} evicted at {rfc3339(stop.at)}{reason}",)
 
 
 def _describe_cause(stop: Stop) -> Phrase:

@@ -13,6 +13,7 @@ NO_PLACEMENTS = "no feasible placements found"
 GATED_MESSAGE = "Scheduling is blocked due to non-empty scheduling gates"
 PREEMPTED = "PreemptionByScheduler"
 """The reason of the condition DisruptionTarget on a victim."""
+PREEMPTION_REASONS = ("Preempted", PREEMPTED)
 NODE_SHUTDOWN_MESSAGE = "Pod was terminated in response to imminent node shutdown."
 NEVER_PREEMPTS = "not eligible due to preemptionPolicy=Never."
 NO_VICTIMS = "No preemption victims found for incoming preemptor"

@@ -87,15 +87,24 @@ def _pick_and_print_first_match(
     verb = "has made" if first.asked else "is"
     print_note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
-        _print_last_preemption(cluster, state, name, first.key.partition("/")[0])
+        _print_last_preemption(cluster, state, name, first.key)
     return first.kind, first.key
 
 
-def _print_last_preemption(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
-    from ganger.history.observed_preemptions import last_preemption_of_deleted_pods
+def _print_last_preemption(cluster: "Cluster", state: "State", name: str, pod: str) -> None:
+    from ganger.domain.describing.stop_words import describe_last_eviction
+    from ganger.domain.workloads.jobs.owners import owning_job_of
+    from ganger.history.stops import stops_of_job
 
-    if (lost := last_preemption_of_deleted_pods(cluster, state, job, namespace)) is not None:
-        print_note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
+    job = (
+        owning_job_of(cluster.manifest_at(state.pods[pod].manifest)["metadata"])
+        if pod in state.pods
+        else None
+    )
+    if job is None or Ref.parse(job).name != name:
+        return
+    if lost := describe_last_eviction(stops_of_job(cluster, state, Ref.parse(job)), names_pods=True):
+        print_note(f"of its deleted Pods, {Audience().render(lost)}")
 
 
 def find_object_or_its_gang(

@@ -61,7 +61,16 @@ class _LoggedObject(NamedTuple):
 
 def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
-    return _StopReader(cluster, state, _view_with_stops(cluster, state, job)).read()
+    view = _view_with_stops(cluster, state, job)
+    known = _stops_by_job(state)
+    if view.ref not in known:
+        known[view.ref] = _StopReader(cluster, state, view).read()
+    return known[view.ref]
+
+
+@once_per_state
+def _stops_by_job(_: State) -> dict[Ref, JobStops]:
+    return {}
 
 
 def _view_with_stops(cluster: Cluster, state: State, job: Ref) -> JobView:
@@ -71,7 +80,9 @@ def _view_with_stops(cluster: Cluster, state: State, job: Ref) -> JobView:
     view = view_of(state, cluster.manifests_at, job, OwnerLookup.for_cluster(cluster))
     if job.kind == "CronJob" and len(view.parts) > 1:
         return _view_with_stops(cluster, state, max(view.parts[1:], key=_creation_time).ref)
-    return view._replace(ref=view.parts[0].ref) if view.parts else view
+    if job.kind in _GROUP_KINDS and view.parts:
+        return _view_with_stops(cluster, state, view.parts[0].ref)
+    return view
 
 
 def _creation_time(part: JobPart) -> int:
@@ -215,12 +226,12 @@ class _StopReader:
                 sign = replace(found, position=self._positions.setdefault(found, event.position))
                 ref = Ref.parse(subject)
                 if ref.kind != POD.name:
-                    if uid in own or (uid == ref.key and sign.at >= created):
+                    if uid in own or (not uid and sign.at >= created):
                         job_signs.append(sign)
                 elif run := followed.find(ref.key, uid):
                     run.add_sign(sign)
                 else:
-                    unseen.setdefault(uid, PodRun(name=ref.name, uid=uid)).add_sign(sign)
+                    unseen.setdefault(uid or ref.name, PodRun(name=ref.name, uid=uid)).add_sign(sign)
         runs = [run for uid, run in followed.by_uid.items() if uid in own and run.node]
         for uid, run in unseen.items():
             if uid in followed.by_uid:  # Its Events were listed before it.

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import is_safe_to_tolerate
@@ -28,7 +29,6 @@ from ganger.domain.state.stored_manifests import (
 )
 from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
-from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.history.times.moments import Moment
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
 from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs

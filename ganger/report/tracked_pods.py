@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
+from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
@@ -16,7 +17,6 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.job_index import JobIndex
 from ganger.report.pod_life import ON_NODE, PodLife, SeenTime
 from ganger.report.tracked_job import TrackedJob

@@ -15,6 +15,7 @@ from msgspec import UNSET
 from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
@@ -30,7 +31,6 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
-from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex, OpenJobs
 from ganger.report.job_parts import PARSE_ERRORS, QUEUED_KINDS, TemplateGpus, TrackedPart
 from ganger.report.pod_life import SeenTime

@@ -7,15 +7,16 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.describing.stop_words import describe_last_eviction
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.phrase import Audience, Ref, RefList, always_visible, phrase
+from ganger.domain.findings.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
-from ganger.history.observed_preemptions import preemption_of_pod
+from ganger.history.stops import stops_of_job
 from ganger.history.wait import summarize_wait
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
@@ -195,10 +196,11 @@ def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: 
     before, note = _last_wait_conclusions(last, kind, key, level), phrase(analysis.note)
     if (evicted := before.analysis.evicted) is not None:
         note = (*note, ", released for " if evicted.released else ", preempted by ", RefList.of(evicted.by))
-    lost = None
+    lost: Phrase = ()
     if kind is POD and past.state.observed is not None and not (evicted and evicted.released):
-        lost = preemption_of_pod(past.cluster, past.state, analysis.object.subject, analysis.object.uid)
-    status = replace(SchedulingStatus.from_analysis(analysis), notes=(note, lost.phrase if lost else ()))
+        stops = stops_of_job(past.cluster, past.state, Ref.parse(analysis.object.subject))
+        lost = describe_last_eviction(stops, names_pods=False)
+    status = replace(SchedulingStatus.from_analysis(analysis), notes=(note, lost))
     started = False if kind.name in SCHEDULED_KINDS else None
     return Conclusions(analysis, status, before.findings, started=started, before=before)
 

@@ -35,8 +35,8 @@ class PodRuns:
             run.end(run.bound or 0, has_succeeded=True)
 
     def find(self, key: str, uid: str) -> PodRun | None:
-        """Return the run of a Pod. Without a real uid, that is the newest Pod with the key."""
-        return self._by_key.get(key) if uid in ("", key) else self.by_uid.get(uid)
+        """Return the run of a Pod. Without a uid, that is the newest Pod with the key."""
+        return self.by_uid.get(uid) if uid else self._by_key.get(key)
 
     def apply(self, event: ev.Event) -> None:
         match event.payload:

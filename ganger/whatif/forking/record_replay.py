@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
+from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import OBSERVER, canonical_json
 from ganger.domain.log.upcasters import EVENT_READER
@@ -23,7 +24,6 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import pod_phase_in
 from ganger.history.lookup.deleted import has_deletion_timestamp
-from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.store.log import EventLog
 from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update
 from ganger.worker.batch import Batch

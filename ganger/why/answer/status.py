@@ -9,15 +9,16 @@ from ganger.advising.not_judged import describe_unmodelled_factor
 from ganger.advising.unmodelled_reasons import classify_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
+from ganger.domain.describing.stop_words import describe_last_eviction
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.domain.workloads.trimming.verdicts import GATED
-from ganger.history.observed_preemptions import last_preemption_of_group, preemption_of_pod
+from ganger.history.stops import stops_of_job
 from ganger.why.answer.conclusions import SchedulingStatus
 from ganger.why.answer.explanation import SchedulerVerdict
 from ganger.why.case.absent_members import gang_shortfall
@@ -210,18 +211,21 @@ def _status_if_not_refused(
 def _with_past_preemption_note(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
     """Return `status` with a note on a past preemption; PARTLY_SCHEDULED if it broke the gang."""
     cluster, state, record, quorum = unit.cluster, unit.state, unit.record, status.quorum
-    verdict, lost = status.verdict, None
+    verdict = status.verdict
+    ref = Ref.parse(record.subject)
+    lost: Phrase = ()
     if isinstance(record, Pod):
-        lost = preemption_of_pod(cluster, state, record.subject, record.uid)
+        if record.node is not None:
+            lost = describe_last_eviction(stops_of_job(cluster, state, ref), names_pods=False)
     elif quorum is not None and quorum.scheduled < quorum.min_count:
-        lost = last_preemption_of_group(cluster, state, record)
-        if lost is not None and verdict is VerdictKind.SCHEDULED:
+        lost = describe_last_eviction(stops_of_job(cluster, state, ref), names_pods=True)
+        if lost and verdict is VerdictKind.SCHEDULED:
             done = state.member_counts().succeeded(record.key)
             verdict = VerdictKind.PARTLY_SCHEDULED if quorum.scheduled + done < quorum.min_count else verdict
     return replace(
         status,
         verdict=verdict,
-        notes=(*status.notes, lost.phrase if lost else (), *_same_name_group_notes(unit)),
+        notes=(*status.notes, lost, *_same_name_group_notes(unit)),
     )
 
 

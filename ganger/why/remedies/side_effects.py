@@ -14,7 +14,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.history.observed_preemptions import last_preemption_of_deleted_pods, last_preemption_of_group
+from ganger.history.stops import stops_of_job
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
@@ -128,13 +128,11 @@ def _possible_preemptor_names(case: Case) -> set[str]:
     cluster, state, ref = case.cluster, case.state, case.ref
     if state.observed is None:
         return set()
-    found = [last_preemption_of_group(cluster, state, group) for group in case.job.groups]
-    if ref.kind not in SCHEDULED_KINDS:
-        found.append(last_preemption_of_deleted_pods(cluster, state, ref.name, ref.namespace))
+    stops = stops_of_job(cluster, state, ref).stops
     words = (
         word.rstrip(".") for each in _preemption_messages(case) for word in re.findall(r"[\w./-]+", each)
     )
-    return {*words, *(each.by for each in found if each is not None and each.by)}
+    return {*words, *(stop.preemptor for stop in stops[-1:] if stop.preemptor)}
 
 
 def _preemption_messages(case: Case) -> Iterator[str]:
