@@ -20,6 +20,7 @@ class Code:
     CONTROLLER_NOT_RESUMED: Final = "controller.notResumed"
     CONTROLLER_PODS_NOT_MADE: Final = "controller.podsNotMade"
     CONTROLLER_PODS_NOT_READ: Final = "controller.podsNotRead"
+    CONTROLLER_RESTARTS: Final = "controller.restarts"
     CONTROLLER_SCALED_TO_ZERO: Final = "controller.scaledToZero"
     CONTROLLER_SCHEDULE_UNKNOWN: Final = "controller.scheduleUnknown"
     CONTROLLER_SUSPENDED: Final = "controller.suspended"
@@ -99,8 +100,11 @@ class Code:
     BINDING_WAITS_FOR_BINDER: Final = "binding.waitsForBinder"
 
     STARTUP_CRASHED: Final = "startup.crashed"
+    STARTUP_EVICTED: Final = "startup.evicted"
     STARTUP_INIT_FAILED: Final = "startup.initFailed"
     STARTUP_LEADER_ENDED: Final = "startup.leaderEnded"
+    STARTUP_NODE_GONE: Final = "startup.nodeGone"
+    STARTUP_NODE_NOT_READY: Final = "startup.nodeNotReady"
 
 
 NOT_READ: Final = ".notRead"

@@ -146,7 +146,7 @@ def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
         summary=audience.render(finding.summary),
         clauses=tuple(map(audience.render, facts)),
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
-        said=None if finding.said is None else _render_quote(finding.said),
+        said=None if finding.said is None else render_quote(finding.said),
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
         topic=finding.topic or msgspec.UNSET,
@@ -176,7 +176,7 @@ def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) 
         ] = None
     return tuple(
         ShownWarning(
-            **msgspec.structs.asdict(_render_quote(said)),
+            **msgspec.structs.asdict(render_quote(said)),
             objects=tuple(objects),
             last=rfc3339(said.last) if said.last else "",
         )
@@ -184,7 +184,7 @@ def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) 
     )
 
 
-def _render_quote(quote: Quoted) -> ShownQuote:
+def render_quote(quote: Quoted) -> ShownQuote:
     since = rfc3339(quote.since) if quote.since else ""
     message = shorten_message(quote.message, LONGEST_TEXT)
     return ShownQuote(by=quote.by, reason=quote.reason, message=message, since=since)

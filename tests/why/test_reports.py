@@ -7,7 +7,7 @@ import re
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.questions.asking import REPORTS
+from support.questions.asking import REPORTS, STOPPED_JOBS
 
 HEADLINES = {
     "taint": "scheduling.taints",
@@ -31,7 +31,9 @@ SAID_TWICE = {
 
 
 @pytest.mark.slow(one_in=9)
-@pytest.mark.parametrize("folder", sorted(REPORTS.glob("*/")), ids=lambda folder: folder.name)
+@pytest.mark.parametrize(
+    "folder", sorted([*REPORTS.glob("*/"), *STOPPED_JOBS.glob("*/")]), ids=lambda folder: folder.name
+)
 def test_why_names_expected_cause_for_each_public_problem_report(folder, tmp_path, capsys, monkeypatch):
     case, dump = json.loads((folder / "case.json").read_text()), tmp_path / "cluster.json"
     dump.write_bytes(gzip.decompress((folder / "cluster.json.gz").read_bytes()))

@@ -136,6 +136,7 @@ class WhyAnswer(ToolAnswer):
     waiting_since: str | None = None
     findings: list[ToolFinding] = Field(description="The main cause is first.")
     warnings: list[ToolWarning] = Field([], description="What else is said of its objects, the newest first.")
+    stops: list[str] = Field([], description="Evictions and restarts: how often, the last five, and cures.")
     changes: list[ToolChange] = Field([], description="If left out, something may still have changed.")
     would_help: list[ToolRemedy] = Field(description="Alternatives, the most sensible one first.")
     admission: ToolAdmission | None = None

@@ -26,6 +26,7 @@ from ganger.why.answer.headline import (
     warnings_not_yet_shown,
 )
 from ganger.why.answer.shown_changes import describe_search_limits
+from ganger.why.answer.stop_lines import all_stop_lines
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
 from ganger.why.waiting.overview_items import UnstartedJob
@@ -33,6 +34,7 @@ from ganger.why.waiting.overview_items import UnstartedJob
 Fields = dict[str, Any]
 
 _MAX_CAPACITY_USERS: Final = 5
+_MAX_STOPS: Final = 5
 _QUOTING_EVENT_TYPES: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
@@ -50,11 +52,20 @@ def why_result_fields(told: Explanation) -> Fields:
                 told, (each.said for each in told.findings if each.said)
             )
         ],
+        "stops": _stop_sentences(told),
         "changes": [{**asdict(each), "quoted": True} for each in told.changes or ()],
         "would_help": remedies_of(told),
         "holders": told.holders[:_MAX_CAPACITY_USERS],
         "notes": [*staleness_notes(told.not_watched), *_remedy_search_notes(told)],
     }
+
+
+def _stop_sentences(explanation: Explanation) -> list[str]:
+    if not explanation.stop_summary:
+        return []
+    how_often, *stops = all_stop_lines(explanation)
+    cures = (f"to prevent: {cure.change}" for cure in explanation.stop_summary.cures)
+    return [f"stopped {how_often}", *stops[-_MAX_STOPS:], *cures]
 
 
 def _remedy_search_notes(explanation: Explanation) -> Iterator[str]:

@@ -33,6 +33,7 @@ from ganger.why.answer.headline import (
     without_side_remarks,
 )
 from ganger.why.answer.shown_changes import change_lines, describe_search_limits
+from ganger.why.answer.stop_lines import all_stop_lines, stops_line
 from ganger.why.answer.wait_lines import format_past_time, format_time_since
 
 
@@ -151,6 +152,17 @@ def _fit_causes_to_lines(
     return found, True
 
 
+def add_stops(page: TextLines, answer: Explanation, *, lists_all: bool) -> None:
+    """Add how often the job was stopped, its last stop or all stops, and the cures of repeated causes."""
+    if not answer.stop_summary:
+        return
+    width = page.fact_width
+    texts = all_stop_lines(answer) if lists_all else [stops_line(answer)]
+    page.add_labelled_lines("Stopped", [line for text in texts for line in wrap_lines(text, width, hang=2)])
+    cures = answer.stop_summary.cures if lists_all else answer.stop_summary.cures[:1]
+    page.add_labelled_lines("To prevent", [line for cure in cures for line in remedy_lines(cure, width)])
+
+
 def add_changes(page: TextLines, answer: Explanation, *, is_whole: bool, exact: bool) -> None:
     """Add the past changes that stop the job, and why the search may have missed some."""
     lines = change_lines(answer.changes or ())
@@ -188,7 +200,9 @@ def add_quoted_messages(
             add_message("", "", quote.message)
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
-    warnings = warnings_not_yet_shown(answer, quotes, answer.summary if has_message else "")
+    warnings = warnings_not_yet_shown(
+        answer, quotes, answer.summary if has_message else "", repeats_stops=room is None
+    )
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
         add_message("Message", "", answer.summary)

@@ -14,6 +14,7 @@ from ganger.cli.text.short_answer import (
     add_headline,
     add_quoted_messages,
     add_remedies,
+    add_stops,
 )
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.tree import add_group_tree_table, add_short_group_tree
@@ -110,11 +111,15 @@ def _add_causes_and_remedies(
     is_counted = any(each.shortage for each in answer.findings[:1])  # then the cause names the groups
     if has_tree and not is_counted:
         add_short_group_tree(page, answer)
+    is_evicted_pod = answer.evicted is not None and answer.job is None and answer.object.kind == "Pod"
+    has_stop_line = bool(answer.stop_summary) and not is_evicted_pod
+    if has_stop_line:
+        add_stops(page, answer, lists_all=exact)
     if in_doubt:
         add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
         page.add_labelled_lines("Now", wrap_lines(answer.note, page.fact_width, most))
-    if answer.evicted is not None and not is_whole:
+    if answer.evicted is not None and not is_whole and not has_stop_line:
         page.add_labelled(*_eviction_label_and_text(answer, answer.evicted, exact=False))
     page.add_labelled_lines(
         "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, most)

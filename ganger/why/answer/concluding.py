@@ -15,6 +15,7 @@ from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.answer.conclusions import Conclusions, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first
+from ganger.why.answer.shown_stops import conclude_from_stops
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
 from ganger.why.answer.turn import wait_history_of_case
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -65,6 +66,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         comparison=_compare_with_cluster_verdict(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
+        stops=conclude_from_stops(case, findings, None if prospect is None else prospect.outlook),
         titles=group_display_names(case),
     )
 

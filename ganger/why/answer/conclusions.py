@@ -28,6 +28,7 @@ from ganger.history.wait import WaitSummary
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
 from ganger.why.answer.shown_changes import render_changes
 from ganger.why.answer.shown_remedies import render_remedies
+from ganger.why.answer.shown_stops import StopConclusions, render_stop_summary, render_stops
 from ganger.why.case.warnings import ObjectWarning
 from ganger.why.explaining.analysis import Analysis, RootCause
 
@@ -107,6 +108,7 @@ class Conclusions:
     before: "Conclusions | None" = None
     titles: dict[str, str] = field(default_factory=dict)
     blame: Blame = field(default_factory=Blame)
+    stops: StopConclusions = field(default_factory=StopConclusions)
 
     @classmethod
     def from_analysis(cls, analysis: Analysis) -> "Conclusions":
@@ -141,6 +143,8 @@ def build_explanation(
         outlook=concluded.outlook,
         findings=tuple(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
+        stops=render_stops(concluded.stops.known, audience),
+        stop_summary=render_stop_summary(concluded.stops, audience),
         changes=render_changes(concluded.blame.changes, audience) or UNSET,
         changes_limits=concluded.blame.limits or UNSET,
         would_help=render_remedies(concluded.remedies, audience),

@@ -7,12 +7,14 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.workloads.read_kinds.events import is_eviction_event
-from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
+from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange, ShownStop
 
 _LABELS: Final = {
     Effect.BLOCKS: "Also",
@@ -25,6 +27,10 @@ _LABELS: Final = {
 _SIDE_REMARKS: Final = re.compile(
     r"(?<=\.) no new claims to deallocate.*|(?:(?<=\.)|, pod group) preemption: .*"
 )
+
+_STANDING_VERB: Final = re.compile(r"^(?:waits its turn|waits|does not run)")
+_ENDED_PARTS: Final = (Code.CONTROLLER_CHILD_FAILED, Code.CONTROLLER_RESTARTS, Code.QUEUE_FINISHED)
+"""The findings about a job that may have run, although no stop is known."""
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)
 """The findings that still matter for a job that has started."""
@@ -54,17 +60,34 @@ def headline_of(answer: Brief) -> Headline:
     state = _describe_object_state(answer) if job is None else describe_job_state(answer)
     if findings:
         main = findings[0]
+        if main.summary.startswith(f"it {state}") and job is not None:
+            return Headline(
+                name, main.summary.removeprefix("it "), "", _headline_clauses(answer, main), main.status
+            )
         summary = "" if main.summary == f"it {state}" else main.summary
-        if answer.outlook is Outlook.STUCK and main.is_blocking and answer.verdict is not VerdictKind.DELETED:
-            state = "cannot start" if job else state if answer.placed else f"{state}, and cannot start"
-        elif main.standing and answer.verdict is not VerdictKind.DELETED:
-            state = main.standing if job else f"{state}, and {main.standing}"
+        if answer.verdict is not VerdictKind.DELETED:
+            state = _state_with_outlook(answer, main, state)
         return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
     if waits_or_may_not_run(answer):  # as from an older server
         return Headline(name, state, "", (_fallback_reason_text(answer),), Effect.WAITS)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
     return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
+
+
+def _state_with_outlook(answer: Brief, main: ShownFinding, state: str) -> str:
+    """Return the words after the name that say whether to wait, and which stop the wait follows."""
+    is_stuck = answer.outlook is Outlook.STUCK and main.is_blocking
+    standing = main.standing or ""
+    if answer.stop_summary and (stop := answer.stop_summary.waits_after):
+        outlook = "cannot start again" if is_stuck else f"waits again{_STANDING_VERB.sub('', standing)}"
+        return f"{stop}, and {outlook}" if answer.job else f"{state}; it {stop}, and {outlook}"
+    if is_stuck and answer.job is None and answer.placed:
+        return state
+    outlook = "cannot start" if is_stuck else standing
+    if not outlook:
+        return state
+    return outlook if answer.job else f"{state}, and {outlook}"
 
 
 def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
@@ -135,7 +158,17 @@ def describe_job_state(answer: Brief) -> str:
         return "is deleted"
     if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
         return "has finished"
+    if any(map(_says_job_has_failed, answer.findings)):
+        return "has failed"
+    may_have_run = answer.stop_summary or any(each.code in _ENDED_PARTS for each in answer.findings)
+    if may_have_run and not answer.started:
+        return "may not be running" if answer.started is None else "does not run"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
+
+
+def _says_job_has_failed(finding: ShownFinding) -> bool:
+    is_past_deadline = finding.code == Code.CONTROLLER_DEADLINE_EXCEEDED and finding.said is not None
+    return is_past_deadline or finding.code == Code.CONTROLLER_FAILED
 
 
 def _describe_object_state(answer: Brief) -> str:
@@ -240,11 +273,12 @@ def without_side_remarks(message: str, answer: Brief) -> str:
 
 
 def warnings_not_yet_shown(
-    answer: Explanation, quotes: Iterable[ShownQuote], message: str = ""
+    answer: Explanation, quotes: Iterable[ShownQuote], message: str = "", *, repeats_stops: bool = False
 ) -> list[tuple[str, ShownWarning]]:
     """Return the newest warning per reason whose text is not shown yet, labelled like `Pod a and 2 more`.
 
     Text counts as shown if it is in `quotes`, in `message`, or in an eviction that a finding quotes.
+    Warnings that only report a stop are left out, unless `repeats_stops`.
     """
     said = (each.said for each in findings_to_show(answer) if each.said)
     quotes = (*quotes, *(each for each in said if is_eviction_event(each.reason, each.message)))
@@ -253,7 +287,8 @@ def warnings_not_yet_shown(
     ]
     by_reason: dict[str, list[ShownWarning]] = {}
     for each in answer.warnings or ():
-        by_reason.setdefault(each.reason, []).append(each)
+        if repeats_stops or not any(_reports_stop(each, stop) for stop in answer.stops):
+            by_reason.setdefault(each.reason, []).append(each)
     warnings = []
     for same in by_reason.values():
         newest, text = same[0], _normalize_message(same[0].message)
@@ -265,6 +300,16 @@ def warnings_not_yet_shown(
             warnings.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
             shown_texts.append(text or newest.reason)
     return warnings
+
+
+def _reports_stop(warning: ShownWarning, stop: ShownStop) -> bool:
+    if stop.cause is StopCause.EVICTED:  # only the message can say why
+        return False
+    if stop.said is not None and _normalize_message(stop.said.message) == _normalize_message(warning.message):
+        return True
+    if warning.last != stop.time:
+        return False
+    return is_eviction_event(warning.reason, warning.message) or stop.pod in warning.message.split()
 
 
 def _normalize_message(message: str) -> str:

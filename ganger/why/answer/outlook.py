@@ -44,7 +44,8 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     if prospect.outlook is Outlook.WAITING:
         main = _with_standing(case, main)
     elif prospect.outlook is Outlook.UNKNOWN:
-        main = replace(main, standing="has not started (ganger cannot tell whether waiting helps)")
+        state = "does not run" if case.stops.stops else "has not started"
+        main = replace(main, standing=f"{state} (ganger cannot tell whether waiting helps)")
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 
 

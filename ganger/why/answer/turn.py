@@ -110,7 +110,18 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
 
 def wait_history_of_case(case: Case) -> WaitSummary:
     """Return since when the job's Pod or group waits, and which jobs have overtaken it."""
-    return WaitSummary() if case.record is None else summarize_wait(case.cluster, case.state, case.record)
+    if case.record is None:
+        return WaitSummary()
+    wait = summarize_wait(case.cluster, case.state, case.record)
+    overtakers = (
+        each for each in wait.overtaken_by if not _has_preempted_job(case, each.workload, each.object)
+    )
+    return wait._replace(overtaken_by=tuple(overtakers))
+
+
+def _has_preempted_job(case: Case, *subjects: str | None) -> bool:
+    """Return True if a job with one of these subjects preempted this job, which is no overtaking."""
+    return any(stop.preemptor and stop.preemptor in subjects for stop in case.stops.stops)
 
 
 def _describe_overtakers(case: Case, main: Finding) -> str:
@@ -125,10 +136,11 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
             overtakes(
                 each.created_us, each.priority, since=workload.created_us, own_priority=workload.priority
             )
-            for each in queued.objects.workloads.values()
+            for key, each in queued.objects.workloads.items()
             if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
             if total_request(each.pod_sets, resource)
             if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
+            if not (case.stops.stops and _has_preempted_job(case, queued.job_of(key).subject))
         )
     else:
         wait = case.cached(wait_history_of_case)

@@ -11,6 +11,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit, RecreateObjects
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
@@ -62,6 +63,15 @@ class Case:
         if self.tests_next_pod and job.pods_need_each_other is None and job.needed:
             return job._replace(needed=min(job.needed, len(job.bound) + 1))
         return job
+
+    @cached_property
+    def stops(self) -> JobStops:
+        """The job's stops. They are not looked up in a simulation, or where all jobs are asked about."""
+        if self.forked_at is not None or self.shared is not None:
+            return JobStops()
+        from ganger.history.stops import stops_of_job
+
+        return stops_of_job(self.cluster, self.state, self.ref)
 
     @property
     def makers(self) -> OwnerLookup:

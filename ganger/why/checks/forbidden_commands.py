@@ -18,18 +18,22 @@ _NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
 
 def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> list[Finding]:
     """Strip the commands of each remedy that the user may not run, and address it to an administrator."""
-    namespaces, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
-    if not namespaces and not lacks_nodes:
+    if not readable_namespaces(state) and not is_listing_forbidden(state, NODE):
         return list(findings)
+    return [
+        replace(each, remedies=tuple(delegate_if_forbidden(state, remedy) for remedy in each.remedies))
+        for each in findings
+    ]
+
+
+def delegate_if_forbidden(state: State, remedy: Remedy) -> Remedy:
+    namespaces, lacks_nodes = readable_namespaces(state), is_listing_forbidden(state, NODE)
 
     def is_forbidden_command(command: str) -> bool:
         is_elsewhere = "-A" in command.split() or not namespaces.issuperset(_NAMESPACE.findall(command))
         is_beyond_own = is_elsewhere or _CHANGES_NODES.match(command)
         return bool((namespaces and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
 
-    def delegate_if_forbidden(remedy: Remedy) -> Remedy:
-        if not any(map(is_forbidden_command, remedy.commands)):
-            return remedy
-        return replace(remedy, phrase=("for your administrator: ", *remedy.phrase), commands=())
-
-    return [replace(each, remedies=tuple(map(delegate_if_forbidden, each.remedies))) for each in findings]
+    if not any(map(is_forbidden_command, remedy.commands)):
+        return remedy
+    return replace(remedy, phrase=("for your administrator: ", *remedy.phrase), commands=())

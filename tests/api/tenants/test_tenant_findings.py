@@ -12,7 +12,7 @@ from ganger.domain.log.events import NodeAdded, NodeDeleted
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.pages.html_pages import Page
-from support.questions.asking import REPORTS, report
+from support.questions.asking import REPORTS, preempted_job, report
 from support.running.api_world import GANGER_V1
 from support.running.tokens import bearer, require_tokens
 
@@ -65,6 +65,25 @@ def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_pa
         marked = re.findall(r'aria-current="step"><b>(\w+)', page)
         assert marked == [shown[0]["stage"].capitalize()]
         assert "Would help" in Page(page).text
+
+
+def test_tenant_learns_of_its_preemption_without_the_name_of_the_preemptor(api, tmp_path):
+    text = re.sub(r"\bhot\b", "zzhot", json.dumps(preempted_job()))
+    objects = json.loads(text.replace("preemptor path: /nlp", "for zzteam/zzhot"))
+    for each in objects:
+        if "zzhot" in each["metadata"]["name"]:
+            each["metadata"]["namespace"] = "zzteam"
+    _serve(api, tmp_path, objects, "nlp")
+    path = "/namespaces/nlp/jobs/train"
+    url = f"{GANGER_V1}{path}/why"
+    assert api.get(url, **ADMIN)["stops"][0]["text"] == "was preempted by Job zzteam/zzhot"
+    shown = api.get(url, **READER)
+    assert shown["stops"][0]["text"] == "was preempted by a Job in another namespace"
+    assert shown["stopSummary"]["byCause"] == {"preemptedByQueue": 1}
+    for each in (f"{url}?level=0", f"{url}?level=2", f"/ui{path}"):
+        reply = api.client.get(each, headers=READER)
+        assert "was preempted by a Job in another namespace" in reply.text, each
+        assert not SECRET.findall(reply.text), each
 
 
 def test_webhook_configuration_in_the_log_is_visible_only_to_admins(api, tmp_path):

@@ -20,16 +20,22 @@ from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
-from support.paths import DATA
+from support.paths import DATA, ROOT
 from support.running.observed import added, observed
 
 REPORTS = DATA / "saved_clusters" / "reports"
+STOPPED_JOBS = DATA / "saved_clusters" / "stopped_jobs"
 NAMED = DATA / "saved_clusters" / "quota" / "named"
 
 
-def report(name: str) -> list[Manifest]:
-    """The objects of a folder of `REPORTS`, to be changed by a test."""
-    return json.loads(gzip.decompress((REPORTS / name / "cluster.json.gz").read_bytes()))["items"]
+def report(name: str, folder: Path = REPORTS) -> list[Manifest]:
+    """The objects of a report in `folder`, to be changed by a test."""
+    return json.loads(gzip.decompress((folder / name / "cluster.json.gz").read_bytes()))["items"]
+
+
+def preempted_job() -> list[Manifest]:
+    """Return a cluster in which Kueue has preempted Job nlp/train for Job nlp/hot."""
+    return json.loads((ROOT / "examples" / "clusters" / "preempted.json").read_text())["items"]
 
 
 @contextmanager

@@ -4,18 +4,19 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from ganger.domain.describing.stop_words import describe_stop
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.findings.stops import Stop, StopCause
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter, kubelet
+from ganger.domain.workloads.reporters import kubelet
 from ganger.history.history import newest_event_of
-from ganger.history.observed_preemptions import ObservedPreemption, last_preemption_of_job
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
@@ -26,8 +27,10 @@ _IGNORE_DISRUPTIONS: Final = (
     "restartPolicy: Never and podFailurePolicy: "
     "{rules: [{action: Ignore, onPodConditions: [{type: DisruptionTarget}]}]}"
 )
-_FAILS_AFTER_EVICTION_US: Final = 300 * SECOND
-"""The Job controller may count a Pod only after its grace period."""
+_FAILS_AFTER_STOP_US: Final = 600 * SECOND
+"""A controller may count a Pod only after its grace period, and a driver gives up even later."""
+_OWN_FAILURES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED, StopCause.RESTARTED_BY_OPERATOR)
+_CURED_IN_TEMPLATE: Final = (StopCause.EVICTED_BY_KUBELET, StopCause.SCALED_DOWN)
 
 
 class JobEndedCheck(Check):
@@ -47,7 +50,7 @@ class JobEndedCheck(Check):
         Code.CONTROLLER_FAILED,
         Code.CONTROLLER_CHILD_FAILED,
         Code.CONTROLLER_DEADLINE_EXCEEDED,
-        "controller.restarts",
+        Code.CONTROLLER_RESTARTS,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -105,7 +108,7 @@ def _restarting_finding(case: Case, part: JobPart) -> Finding:
             Remedy(kind=Fix.CHECK_POD, phrase=phrase, commands=(kubectl_on_object("describe", refs[0]),)),
         )
     return Finding(
-        code="controller.restarts",
+        code=Code.CONTROLLER_RESTARTS,
         status=Effect.BLOCKS if stuck else Effect.WAITS,
         summary=("it restarts",),
         clauses=tuple(clauses),
@@ -132,6 +135,7 @@ def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
 
 
 def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
+    stop = stop_that_failed_job(case)
     is_top = part is case.job.parts[0]
     failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
     last = max(failed, key=lambda pod: (pod.created_us, pod.key), default=None)
@@ -144,7 +148,7 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         clauses.insert(0, (*join_first_few(unplaced), " never got a node"))
     if last is not None:
         clauses.append((f"{count_noun(len(failed), 'Pod')} failed; the newest is {last.name}",))
-    elif not unplaced and (gone := _last_warning_of_deleted_pod(case)):
+    elif stop is None and not unplaced and (gone := _last_warning_of_deleted_pod(case)):
         pod, warning = gone
         quotes_warning = quote.reason == "BackoffLimitExceeded" or not quote.message
         quote = warning if quotes_warning else quote
@@ -153,25 +157,12 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
     phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
     remedy = Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=() if unplaced else logs)
-    if evicted := _eviction_that_failed(case, part, part.facts.failed if part.facts else None):
-        by = () if evicted.by is None else (" for ", Ref.parse(evicted.by))
-        what = (f"ganger preempted {len(evicted.pods)} of its Pods at {rfc3339(evicted.at)}", *by)
-        clauses[:0] = [
-            what if evicted.is_by_ganger else evicted.phrase,
-            ("each evicted Pod counts as failed",),
-        ]
-        remedy = Remedy(
-            kind=Fix.RESUBMIT,
-            phrase=("submit ", case.job.parts[0].ref, f" again, with {_IGNORE_DISRUPTIONS}"),
-        )
-    elif scaled_down := _eviction_by_autoscaler(case, part.facts.failed if part.facts else None):
-        pod, quote, annotation = scaled_down
-        clauses = [
-            (f"{quote.by} evicted ", pod, " to remove its node, and that counts as a failure"),
-            *clauses[:2],
-        ]
-        again = f" again, with the annotation {annotation} on its Pods"
-        remedy = Remedy(kind=Fix.RESUBMIT, phrase=("submit ", case.job.parts[0].ref, again))
+    if stop is not None:
+        counted = ", and each evicted Pod counts as failed" if _counts_evictions(part) else ""
+        clauses.insert(0, ("it ", *describe_stop(stop), counted))
+        remedy = _resubmission_after(case, part, stop)
+        if stop.cause in _CURED_IN_TEMPLATE:
+            quote = stop.said or quote
     return Finding(
         code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
@@ -183,28 +174,33 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
     )
 
 
-def _eviction_that_failed(case: Case, part: JobPart, failure: Quoted | None) -> ObservedPreemption | None:
-    """Return the eviction after which a Job exceeded its backoffLimit, unless its policy ignores these."""
-    if failure is None or failure.reason != "BackoffLimitExceeded" or case.shared is not None:
+def stop_that_failed_job(case: Case) -> Stop | None:
+    """Return the last stop from outside, such as an eviction, if the job has failed soon after it."""
+    part = next((each for each in case.job.parts if each.facts and each.facts.failed), None)
+    if part is None or part.facts is None or (failure := part.facts.failed) is None:
         return None
-    if case.forked_at is not None or part.facts is None or part.facts.evictions_survived is None:
+    top = parsed_top_level_job(case)
+    restarts = top is not None and top.restarts and not top.has_ended
+    if restarts or part.facts.resume or failure.reason == "DeadlineExceeded":
         return None
-    found = last_preemption_of_job(case.cluster, case.state, part.ref, case.job.pods)
-    return found if found and -SECOND <= failure.since - found.at <= _FAILS_AFTER_EVICTION_US else None
+    recent = [stop for stop in case.stops.stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
+    if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
+        recent = recent[-1:] if _counts_evictions(part) else []
+    return next((stop for stop in reversed(recent) if stop.cause not in _OWN_FAILURES), None)
 
 
-def _eviction_by_autoscaler(case: Case, failure: Quoted | None) -> tuple[Ref, Quoted, str] | None:
-    """Return the Pod that a scale-down evicted just before a failure, its Event, and the protection."""
-    for pod, uid in (
-        _pods_with_events(case) if failure is not None and case.state.observed is not None else ()
-    ):
-        for said in case.kube_events_about(uid):
-            annotation = karpenter.disruption_protection(said) or cluster_autoscaler.scale_down_protection(
-                said
-            )
-            if annotation and failure and -SECOND <= failure.since - said.last <= _FAILS_AFTER_EVICTION_US:
-                return pod, said, annotation
-    return None
+def _counts_evictions(part: JobPart) -> bool:
+    return part.facts is not None and part.facts.evictions_survived is not None
+
+
+def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
+    again = ("submit ", case.job.parts[0].ref, " again")
+    if _counts_evictions(part) and stop.cause not in _CURED_IN_TEMPLATE:
+        return Remedy(kind=Fix.RESUBMIT, phrase=(*again, f", with {_IGNORE_DISRUPTIONS}"))
+    from ganger.why.checks.common.stop_cures import cure_for
+
+    cure = cure_for(case, stop)
+    return Remedy(kind=Fix.RESUBMIT, phrase=(*cure.phrase, "; then ", *again), commands=cure.commands)
 
 
 def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:

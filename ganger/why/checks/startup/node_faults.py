@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.workloads.reporters import kubelet
@@ -37,7 +38,7 @@ class RejectedByKubeletCheck(StartupCheck):
     - `startup.evicted`: The kubelet evicted a Pod, and no replacement runs.
     """
 
-    codes = ("startup.rejected", "startup.evicted")
+    codes = ("startup.rejected", Code.STARTUP_EVICTED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if not kubelet.is_pod_rejected(stuck.status):
@@ -96,7 +97,7 @@ class LostNodeCheck(StartupCheck):
     - `startup.nodeGone`: The Pod's node is not among the Nodes that were read.
     """
 
-    codes = ("startup.nodeNotReady", "startup.nodeGone")
+    codes = (Code.STARTUP_NODE_NOT_READY, Code.STARTUP_NODE_GONE)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         state, node = case.state, str(stuck.pod.node)

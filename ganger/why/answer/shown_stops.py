@@ -1,0 +1,138 @@
+"""What a job's stops mean for the answer, and their form for a reader."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec import UNSET, UnsetType
+
+from ganger.domain.describing.stop_words import cause_name, count_by_cause, describe_stop, how_often
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Finding, Outlook, Remedy
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.shown import render_quote
+from ganger.domain.findings.stops import JobStops, Stop, StopCause
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.why.answer.explanation import ShownStop, StopSummary
+from ganger.why.answer.shown_remedies import render_remedies
+from ganger.why.case.case import Case
+from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US
+from ganger.why.checks.forbidden_commands import delegate_if_forbidden
+
+_CRASHES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED)
+_CAUSES_BY_CODE: Final[dict[str, tuple[StopCause, ...]]] = {
+    Code.STARTUP_CRASHED: _CRASHES,
+    Code.STARTUP_INIT_FAILED: _CRASHES,
+    Code.STARTUP_EVICTED: (StopCause.EVICTED_BY_KUBELET,),
+    Code.STARTUP_NODE_GONE: (StopCause.NODE_LOST,),
+    Code.STARTUP_NODE_NOT_READY: (StopCause.NODE_LOST,),
+}
+"""The findings that describe a stop whose Pod is still there, and give its cure."""
+
+
+class StopConclusions(NamedTuple):
+    """A job's stops, and what follows from them. `StopSummary` describes the fields."""
+
+    known: JobStops = JobStops()
+    waits_after: Stop | None = None
+    is_last_told: bool = False
+    suspect_node: str | None = None
+    cures: tuple[Remedy, ...] = ()
+
+
+def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outlook | None) -> StopConclusions:
+    """Decide what the answer says about the job's stops. `outlook` is None for a job that has started."""
+    known = case.stops
+    if not (known.stops or known.undated):
+        return StopConclusions()
+    from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node, suspect_node_cure
+    from ganger.why.checks.controller.ended import stop_that_failed_job
+
+    told = {cause for each in findings for cause in _CAUSES_BY_CODE.get(each.code, ())}
+    if fatal := stop_that_failed_job(case):
+        told.add(fatal.cause)
+    cures = [cure_for(case, stop) for stop in _last_stops_of_repeated_causes(known) if stop.cause not in told]
+    if suspect := find_suspect_node(known.stops):
+        cures.insert(0, suspect_node_cure(suspect))
+    concluded = StopConclusions(
+        known,
+        suspect_node=suspect,
+        cures=tuple(dict.fromkeys(delegate_if_forbidden(case.state, cure) for cure in cures)),
+    )
+    if not known.stops or outlook is None:
+        return concluded
+    last = known.stops[-1]
+    if last.cause in told:
+        return concluded._replace(is_last_told=True)
+    if outlook is Outlook.IDLE or case.ref.kind == "Pod" or _has_recovered(case, last):
+        return concluded
+    return concluded._replace(waits_after=last, is_last_told=True)
+
+
+def _last_stops_of_repeated_causes(known: JobStops) -> Iterator[Stop]:
+    """Yield a stop for each cause that occurred more than once, the most frequent cause first."""
+    last_by_cause = {stop.cause: stop for stop in known.stops}
+    for cause, count in count_by_cause(known).most_common():
+        if count > 1:
+            yield last_by_cause.get(cause, Stop(at=0, cause=cause))
+
+
+def _has_recovered(case: Case, stop: Stop) -> bool:
+    """Return True if the job got over `stop`, so that today's wait has another origin, such as scaling."""
+    running = [pod for pod in case.job.bound if pod.phase == "Running" and pod.deletion is None]
+    if stop.cause in _CRASHES and any(pod.uid == stop.pod_uid for pod in running):
+        return True
+    replaced_by = stop.at + LONGEST_REPLACEMENT_US
+    if any(pod.phase == "Pending" and pod.created_us <= replaced_by for pod in case.job.pods):
+        return False
+    replacements = sum(pod.created_us >= stop.at for pod in running)
+    return replacements >= max(len(stop.pods), 1)
+
+
+def render_stops(known: JobStops, audience: Audience) -> tuple[ShownStop, ...]:
+    return tuple(_render_stop(stop, audience) for stop in known.stops)
+
+
+def _render_stop(stop: Stop, audience: Audience) -> ShownStop:
+    may_quote = stop.preemptor is None or audience.sees(stop.preemptor)
+    return ShownStop(
+        time=rfc3339(stop.at),
+        cause=stop.cause,
+        by=stop.by or None,
+        preemptor=stop.preemptor and audience.mask_subject(stop.preemptor),
+        pod=stop.pod or None,
+        node=stop.node or None,
+        ran_seconds=None if stop.ran_for is None else stop.ran_for // SECOND,
+        text=audience.render(describe_stop(stop)),
+        said=render_quote(stop.said) if stop.said and may_quote else None,
+    )
+
+
+def render_stop_summary(concluded: StopConclusions, audience: Audience) -> StopSummary | UnsetType:
+    counts = count_by_cause(concluded.known)
+    if not counts:
+        return UNSET
+    last = concluded.waits_after
+    return StopSummary(
+        count=counts.total(),
+        at_least=not concluded.known.is_complete,
+        by_cause={cause.value: count for cause, count in counts.most_common()},
+        text=_describe_counts(concluded.known),
+        waits_after="" if last is None else audience.render(describe_stop(last)),
+        is_last_told=concluded.is_last_told,
+        suspect_node=concluded.suspect_node,
+        cures=render_remedies(concluded.cures, audience),
+    )
+
+
+def _describe_counts(known: JobStops) -> str:
+    """Return text like `at least 3 times (twice preempted by a queue, once evicted by a drain)`."""
+    counts = count_by_cause(known)
+    total = how_often(counts.total())
+    if not known.is_complete:
+        total = f"at least {total}"
+    if len(counts) > 1:
+        causes = (f"{how_often(count)} {cause_name(cause)}" for cause, count in counts.most_common())
+        return f"{total} ({', '.join(causes)})"
+    if not known.stops:
+        return f"{total} ({cause_name(next(iter(counts)))})"
+    return total if counts.total() == 1 else f"{total}, for the same cause"

@@ -1,0 +1,138 @@
+"""What prevents the next stop of a job. A cure is not tested, and its commands only read."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from ganger.domain.describing.stop_words import probe_name
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.findings.remedy_kinds import RemedyKind
+from ganger.domain.findings.stops import Stop, StopCause
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter, kubelet
+from ganger.why.case.case import Case
+
+_FAILURES: Final = (
+    StopCause.CONTAINER_FAILED,
+    StopCause.PROBE_FAILED,
+    StopCause.EVICTED_BY_KUBELET,
+    StopCause.NODE_LOST,
+    StopCause.RESTARTED_BY_OPERATOR,
+)
+"""The causes that a faulty node can bring about."""
+
+
+def cure_for(case: Case, stop: Stop) -> Remedy:
+    """Return the change that prevents further stops like `stop`."""
+    return _CURES[stop.cause](case, stop)
+
+
+def find_suspect_node(stops: Iterable[Stop]) -> str | None:
+    """Return the node on which different Pods failed first, while their peers ran elsewhere.
+
+    The node must have most of the failures, since a job that fails everywhere also meets some node twice.
+    A container that exceeds its own memory limit says nothing about its node.
+    """
+    failures = [stop for stop in stops if stop.cause in _FAILURES and stop.detail != kubelet.OOM_KILLED]
+    by_pod = {stop.pod_uid or stop.pod: stop for stop in failures if stop.node}
+    pods_by_node = Counter(stop.node for stop in by_pod.values() if stop.had_peers_elsewhere)
+    for node, count in pods_by_node.items():
+        if count > 1 and 2 * count > len(by_pod):
+            return node
+    return None
+
+
+def suspect_node_cure(node: str) -> Remedy:
+    text = f"check node {node}: different Pods failed first on it, while their peers ran elsewhere"
+    return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
+
+
+def _cure(kind: RemedyKind, text: str, *commands: str) -> Remedy:
+    return Remedy(kind=kind, phrase=(text,), commands=commands)
+
+
+def _against_preemption(case: Case, stop: Stop) -> Remedy:
+    reason = f"{stop.detail} {stop.said.message if stop.said else ''}".lower()
+    if "recla" in reason or "fair" in reason:  # reclaim, reclamation, fair sharing
+        return _cure(Fix.RAISE_QUOTA, "it ran on borrowed quota, so raise the own quota of its queue")
+    return _cure(Fix.RAISE_PRIORITY, "give it a higher priority, or save checkpoints to lose less work")
+
+
+def _against_queue_eviction(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == "PodsReadyTimeout":
+        return _cure(
+            Fix.CONFIGURE, "let its Pods get ready sooner, or raise waitForPodsReady.timeout of Kueue"
+        )
+    return _against_eviction(case, stop)
+
+
+def _against_kubelet_eviction(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == "ephemeral-storage":
+        return _cure(Fix.FIX_TEMPLATE, "give its Pods more ephemeral-storage, or a persistent volume")
+    if stop.detail == "memory":
+        return _cure(Fix.FIX_TEMPLATE, "request as much memory as its Pods use")
+    return _against_eviction(case, stop)
+
+
+def _against_drain(case: Case, stop: Stop) -> Remedy:
+    return _cure(Fix.CHECK_JOB, "agree on a PodDisruptionBudget with your administrator, or save checkpoints")
+
+
+def _against_scale_down(case: Case, stop: Stop) -> Remedy:
+    said = stop.said
+    annotation = said and (
+        karpenter.disruption_protection(said) or cluster_autoscaler.scale_down_protection(said)
+    )
+    if not annotation:
+        return _against_lost_node(case, stop)
+    return _cure(Fix.FIX_TEMPLATE, f"set the annotation {annotation} on its Pods")
+
+
+def _against_eviction(case: Case, stop: Stop) -> Remedy:
+    events = kubectl("get", "events", namespace=case.ref.namespace)
+    return _cure(Fix.READ_WARNING, "read in the Events why it was evicted", events)
+
+
+def _against_lost_node(case: Case, stop: Stop) -> Remedy:
+    return _cure(Fix.USE_OTHER_NODES, "avoid spot nodes and other short-lived nodes, or save checkpoints")
+
+
+def _against_failed_probe(case: Case, stop: Stop) -> Remedy:
+    text = f"correct the {probe_name(stop)}, or give it more time with a higher failureThreshold"
+    return _cure(Fix.FIX_PROBE, text)
+
+
+def _against_failed_container(case: Case, stop: Stop) -> Remedy:
+    container = f"container {stop.container}" if stop.container else "the failed container"
+    if stop.detail == kubelet.OOM_KILLED:
+        return _cure(Fix.FIX_TEMPLATE, f"raise the memory limit of {container}")
+    text = f"read the log of {container}, and correct what it reports"
+    pod = next((each for each in case.job.pods if each.uid == stop.pod_uid), None)
+    if pod is None:
+        return _cure(Fix.READ_LOGS, text)
+    options = ["-c", stop.container] if stop.container else ["--all-containers"]
+    if not pod.terminal:
+        options.append("--previous")
+    return _cure(Fix.READ_LOGS, text, kubectl("logs", pod.name, *options, namespace=pod.namespace))
+
+
+def _against_restart(case: Case, stop: Stop) -> Remedy:
+    text = f"find out why Pod {stop.pod} fails" if stop.pod else "find out which Pod fails first, and why"
+    if any(part.ref.kind == "LeaderWorkerSet" for part in case.job.parts):
+        text += "; with leaderWorkerTemplate.restartPolicy: None, a failure does not recreate the group"
+    return _cure(Fix.READ_LOGS, text)
+
+
+_CURES: Final[dict[StopCause, Callable[[Case, Stop], Remedy]]] = {
+    StopCause.PREEMPTED_BY_SCHEDULER: _against_preemption,
+    StopCause.PREEMPTED_BY_QUEUE: _against_preemption,
+    StopCause.EVICTED_BY_QUEUE: _against_queue_eviction,
+    StopCause.EVICTED_BY_KUBELET: _against_kubelet_eviction,
+    StopCause.DRAINED: _against_drain,
+    StopCause.SCALED_DOWN: _against_scale_down,
+    StopCause.EVICTED: _against_eviction,
+    StopCause.NODE_LOST: _against_lost_node,
+    StopCause.PROBE_FAILED: _against_failed_probe,
+    StopCause.CONTAINER_FAILED: _against_failed_container,
+    StopCause.RESTARTED_BY_OPERATOR: _against_restart,
+}
