@@ -299,12 +299,21 @@ def warning_after_start(events: Sequence[Quoted]) -> Quoted | None:
     return min(found, key=lambda each: each.reason == "BackOff", default=None)
 
 
-def find_fatal_probe_event(events: Sequence[Quoted], ended: ContainerExit) -> Quoted | None:
-    """The failed probe for which the kubelet has stopped a container.
+def find_fatal_probe(
+    events: Sequence[Quoted], container: str, ended: ContainerExit
+) -> tuple[str, Quoted] | None:
+    """Return the probe for which the kubelet has stopped a container, such as `startup`, and its Event.
 
-    The Event does not name the container. So the exit code must be one that follows SIGTERM or SIGKILL.
+    Only the Event Killing names the container. Without it, the exit code must follow SIGTERM or SIGKILL.
     """
-    return next(filter(_is_fatal_probe_failure, events), None) if ended.code in (0, 137, 143) else None
+    failures = [
+        (each.message.partition(" ")[0].lower(), each) for each in events if _is_fatal_probe_failure(each)
+    ]
+    for event in events:
+        kill = parse_probe_kill(event)
+        if kill and kill.container == container and event.last > ended.ended - ended.duration_us:
+            return next((each for each in failures if each[0] == kill.probe), (kill.probe, event))
+    return failures[0] if failures and ended.code in (0, 137, 143) else None
 
 
 def parse_probe_kill(event: Quoted) -> ProbeKill | None:

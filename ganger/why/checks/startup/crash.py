@@ -46,11 +46,11 @@ class CrashAtStartCheck(StartupCheck):
         elif hook := kubelet.find_post_start_failure(case.kube_events_about(stuck.pod.uid)):
             why, quote = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy(Fix.FIX_TEMPLATE, "correct the postStart hook")
-        elif probe := kubelet.find_fatal_probe_event(case.kube_events_about(stuck.pod.uid), ended):
-            which = f"{probe.message.partition(' ')[0].lower()} probe"
-            why, quote = f"was stopped by the kubelet, since its {which} failed", probe
+        elif probe := kubelet.find_fatal_probe(case.kube_events_about(stuck.pod.uid), container.name, ended):
+            which, quote = probe
+            why = f"was stopped by the kubelet, since its {which} probe failed"
             remedy = untested_remedy(
-                Fix.FIX_PROBE, f"correct the {which} of {name}, or give it more time", logs
+                Fix.FIX_PROBE, f"correct the {which} probe of {name}, or give it more time", logs
             )
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
