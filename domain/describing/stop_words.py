@@ -31,9 +31,12 @@ def cause_name(cause: StopCause) -> str:
 
 def describe_stop(stop: Stop) -> Phrase:
     """Return the words that follow the job's name, such as `was preempted by Job hot after 40m`."""
-    if stop.ran_for is None or stop.ran_for < SECOND:
-        return _describe_cause(stop)
-    return (*_describe_cause(stop), f" after {format_duration(stop.ran_for)}")
+    words = _describe_cause(stop)
+    if stop.ran_for is not None and stop.ran_for >= SECOND:
+        words = (*words, f" after {format_duration(stop.ran_for)}")
+    if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and stop.detail:
+        words = (*words, f" ({stop.detail})")
+    return words
 
 
 def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
@@ -71,13 +74,13 @@ def _describe_cause(stop: Stop) -> Phrase:
         case StopCause.SCALED_DOWN:
             words = f"was evicted by {stop.by or 'an autoscaler'} to remove {node}"
         case StopCause.NODE_LOST:
-            words = f"lost {node}"
+            words = f"lost {node}{detail}"
         case StopCause.PROBE_FAILED:
             words = f"was stopped by a failed {probe_name(stop)} of {container}"
         case StopCause.CONTAINER_FAILED:
             words = f"was stopped by a failure of {container}{detail}"
         case StopCause.RESTARTED_BY_OPERATOR:
-            words = f"was restarted by {stop.by or 'its operator'}"
+            words = f"was restarted by {stop.by or 'its operator'}{detail}"
         case unknown:
             assert_never(unknown)
     return (words,)

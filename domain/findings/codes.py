@@ -65,6 +65,7 @@ class Code:
     SCHEDULING_ERROR: Final = "scheduling.error"
     SCHEDULING_FITS: Final = "scheduling.fits"
     SCHEDULING_GATES: Final = "scheduling.gates"
+    SCHEDULING_EVICTED: Final = "scheduling.evicted"
     SCHEDULING_HELD_FOR_ANOTHER: Final = "scheduling.heldForAnother"
     SCHEDULING_HELD_BY_TERMINATING: Final = "scheduling.heldByTerminating"
     SCHEDULING_MEMBER_STUCK: Final = "scheduling.memberStuck"

@@ -104,7 +104,7 @@ def _event_signs(stored: Mapping[str, Any]) -> Iterator[StopSign]:
         return
     if (eviction := stored.get("eviction", {})).get("name"):
         sign = replace(sign, preemptor=(f"PodGroup/{eviction.get('namespace', '')}/{eviction['name']}",))
-    if eviction.get("action") in ("consolidation", "reclaim"):
+    if eviction.get("action") in ("consolidation", "reclaim", "stalegangeviction"):
         sign = replace(sign, detail=eviction["action"])
     yield replace(sign, at=said.since, said=replace(said, last=said.since))
     if sign.at - said.since > _SAME_OCCURRENCE_US:

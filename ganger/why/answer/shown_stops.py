@@ -61,7 +61,7 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
     if not known.stops or outlook is None:
         return concluded
     last = known.stops[-1]
-    if last.cause in told:
+    if last.cause in told or findings[0].code == Code.SCHEDULING_EVICTED:
         return concluded._replace(is_last_told=True)
     if outlook is Outlook.IDLE or case.ref.kind == "Pod" or _has_recovered(case, last):
         return concluded

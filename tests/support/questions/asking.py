@@ -20,7 +20,7 @@ from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
-from support.paths import DATA, ROOT
+from support.paths import DATA, REPO
 from support.running.observed import added, observed
 
 REPORTS = DATA / "saved_clusters" / "reports"
@@ -35,7 +35,7 @@ def report(name: str, folder: Path = REPORTS) -> list[Manifest]:
 
 def preempted_job() -> list[Manifest]:
     """Return a cluster in which Kueue has preempted Job nlp/train for Job nlp/hot."""
-    return json.loads((ROOT / "examples" / "clusters" / "preempted.json").read_text())["items"]
+    return json.loads((REPO / "examples" / "clusters" / "preempted.json").read_text())["items"]
 
 
 @contextmanager

@@ -52,8 +52,8 @@ def _cure(kind: RemedyKind, text: str, *commands: str) -> Remedy:
 
 
 def _against_preemption(case: Case, stop: Stop) -> Remedy:
-    reason = f"{stop.detail} {stop.said.message if stop.said else ''}".lower()
-    if "recla" in reason or "fair" in reason:  # reclaim, reclamation, fair sharing
+    message = stop.said.message if stop.said else ""
+    if stop.detail.startswith(("reclaim", "InCohort")) or "within the cohort" in message:
         return _cure(Fix.RAISE_QUOTA, "it ran on borrowed quota, so raise the own quota of its queue")
     return _cure(Fix.RAISE_PRIORITY, "give it a higher priority, or save checkpoints to lose less work")
 
@@ -67,7 +67,7 @@ def _against_queue_eviction(case: Case, stop: Stop) -> Remedy:
 
 
 def _against_kubelet_eviction(case: Case, stop: Stop) -> Remedy:
-    if stop.detail == "ephemeral-storage":
+    if stop.detail in ("ephemeral-storage", "storage limit"):
         return _cure(Fix.FIX_TEMPLATE, "give its Pods more ephemeral-storage, or a persistent volume")
     if stop.detail == "memory":
         return _cure(Fix.FIX_TEMPLATE, "request as much memory as its Pods use")
@@ -117,6 +117,8 @@ def _against_failed_container(case: Case, stop: Stop) -> Remedy:
 
 
 def _against_restart(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == kubelet.OOM_KILLED:
+        return _against_failed_container(case, stop)
     text = f"find out why Pod {stop.pod} fails" if stop.pod else "find out which Pod fails first, and why"
     if any(part.ref.kind == "LeaderWorkerSet" for part in case.job.parts):
         text += "; with leaderWorkerTemplate.restartPolicy: None, a failure does not recreate the group"

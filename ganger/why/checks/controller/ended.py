@@ -1,6 +1,5 @@
 """A job has ended: it has succeeded, has failed, is past its deadline, or is deleted."""
 
-import re
 from collections.abc import Iterator
 from typing import Final
 
@@ -16,6 +15,7 @@ from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.reporters import kubelet
+from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.history.history import newest_event_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
@@ -242,22 +242,14 @@ def _pods_with_events(case: Case) -> list[tuple[Ref, str]]:
 
     Events are matched by Pod name, too, since the Job controller deletes the active Pods of a failed Job.
     """
-    names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
+    names = PodNames(case.job)
     uids, about = {pod.uid for pod in case.job.pods}, (each["about"] for each in case.objects(KUBE_EVENT))
     own = (
         (Ref("Pod", case.ref.namespace, each["name"]), each["uid"])
         for each in about
-        if each["kind"] == "Pod"
-        and (each["uid"] in uids or any(one.fullmatch(each["name"]) for one in names))
+        if each["kind"] == "Pod" and (each["uid"] in uids or each["name"] in names)
     )
     return list(dict.fromkeys(own))
-
-
-def _pod_name_pattern(part: JobPart) -> str:
-    """Return a regex for the Pods' names: a prefix of at most 58 characters, and five random ones."""
-    if (part.manifest or {}).get("spec", {}).get("completionMode") == "Indexed":
-        return rf"{re.escape(part.ref.name)}-\d+-[a-z0-9]{{5}}"
-    return re.escape(f"{part.ref.name}-"[:58]) + "[a-z0-9]{5}"
 
 
 def _at_time_suffix(said: Quoted) -> str:

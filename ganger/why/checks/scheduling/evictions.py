@@ -7,8 +7,8 @@ from ganger.domain.describing.setbacks import parse_binding_refusal, parse_preem
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix
 from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.read_kinds.events import stored_events
 from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -111,41 +111,28 @@ class EvictedByKaiCheck(Check):
     Source: KAI 0.17.0, pkg/scheduler/cache/status_updater/default_status_updater.go.
     """
 
-    codes = ("scheduling.evicted",)
+    codes = (Code.SCHEDULING_EVICTED,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if case.forked_at is not None:  # no change undoes the past, so this must not fail its test
+        gangs = list(kai_pod_groups(case))
+        if not (gangs and _needs_more_bound_pods(case) and case.stops.stops):
             return
-        for gang in kai_pod_groups(case):
-            uid = gang["metadata"]["uid"]
-            event = next((each for each in case.kube_events_about(uid) if each.reason == EVICT), None)
-            if event is None or event.last < kai_last_start_time(gang) or not _needs_more_bound_pods(case):
-                continue
-            events = stored_events(case.state, case.ref.namespace, uid)
-            eviction = next(each for each in events if each["message"] == event.message).get("eviction", {})
-            why = _ACTIONS.get(eviction.get("action"))
-            yield Finding(
-                code=self.codes[0],
-                status=Effect.WAITS,
-                summary=(
-                    "KAI evicted its Pods",
-                    *_preemptor_clause(case, eviction),
-                    f" at {rfc3339(event.last)}",
-                ),
-                clauses=((why or "its Event says why",),),
-                said=event,
-            )
+        stop = case.stops.stops[-1]
+        if stop.said is None or stop.said.reason != EVICT or stop.at < min(map(kai_last_start_time, gangs)):
             return
+        is_preemption = stop.cause is StopCause.PREEMPTED_BY_SCHEDULER
+        action = stop.detail or ("preempt" if is_preemption else "")
+        preemptor: Phrase = () if stop.preemptor is None else (" for ", Ref.parse(stop.preemptor))
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.WAITS,
+            summary=("KAI evicted its Pods", *preemptor, f" at {rfc3339(stop.at)}"),
+            clauses=((_ACTIONS.get(action, "its Event says why"),),),
+            said=stop.said,
+            is_detail=is_preemption,  # the headline has it
+        )
 
 
 def _needs_more_bound_pods(case: Case) -> bool:
     facts = case.job.parts[0].facts if case.job.parts else None
     return not enough_pods_are_bound(case) and not (facts and facts.succeeded is not None)
-
-
-def _preemptor_clause(case: Case, eviction: dict[str, str]) -> Phrase:
-    if not eviction.get("name"):
-        return ()
-    gang = Ref("PodGroup", eviction.get("namespace", ""), eviction["name"])
-    group = case.state.groups.get(gang.key) or case.state.composites.get(gang.key)
-    return (" for ", gang if group is None else case.job_of(group))
