@@ -46,6 +46,7 @@ from ganger.worker.object_views import records_of
 
 _GROUP_KINDS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 _TYPES_WITH_SIGNS: Final = ("PodEvicted", "VerdictObserved", "ObjectObserved")
+_KUEUE_WORKLOAD: Final = b'"kind":"Workload.kueue'
 _UNREAD_TYPES: Final = ("GroupAttempted", "Advised")
 
 
@@ -102,6 +103,7 @@ class _StopReader:
     def read(self) -> JobStops:
         calm = {pod.subject: pod for pod in self._job.pods if self._is_calm(pod)}
         self._read_events(self._object_subjects())
+        self._read_events(self._workload_subjects() - self._group_subjects)
         if self._is_dump:
             self._read_events(pod.subject for pod in self._job.pods if pod.subject not in calm)
             self._read_events(self._pods_with_signs_in_events())
@@ -137,6 +139,12 @@ class _StopReader:
             *self._group_subjects,
             *(log_subject_of_job(each.ref) for each in self._job.parts),
         }
+
+    def _workload_subjects(self) -> set[str]:
+        """Return the Workloads among the events. The job's history lacks Events that came before them."""
+        versions = (each for each in self._stored.values() if _KUEUE_WORKLOAD in each.line)
+        payloads = (EVENT_READER.decode_event(each.type, each.line).payload for each in versions)
+        return {f"Workload/{each.key}" for each in payloads if isinstance(each, ev.ObjectObserved)}
 
     def _pods_with_signs_in_events(self) -> Iterator[str]:
         ref = self._job.ref
@@ -233,10 +241,11 @@ class _StopReader:
                 else:
                     unseen.setdefault(uid or ref.name, PodRun(name=ref.name, uid=uid)).add_sign(sign)
         runs = [run for uid, run in followed.by_uid.items() if uid in own and run.node]
+        has_missed_pods = bool(unseen) and not self._is_complete(created)
         for uid, run in unseen.items():
             if uid in followed.by_uid:  # Its Events were listed before it.
                 followed.by_uid[uid].signs += run.signs
-            elif min(sign.at for sign in run.signs) > created and self._has_pod_named(run.name):
+            elif has_missed_pods and run.signs[0].at > created and self._has_pod_named(run.name):
                 runs.append(_ended_by_signs(run))
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
             runs = [_ended_by_signs(run) for run in runs]

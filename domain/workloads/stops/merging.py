@@ -167,13 +167,13 @@ def merge_signs(
         return JobStops(is_complete=is_complete)
     index = _RunIndex(runs)
     incidents.extend(
-        incident
-        for incident in _incidents_of_job(job_signs)
-        if not is_complete or index.survivors(incident.at + SECOND, incident.at - _SAME_STOP_US)
+        each for each in _incidents_of_job(job_signs, runs) if not is_complete or _has_hit_pods(each, index)
     )
     groups = _group_incidents(sorted(incidents, key=_incident_order), index)
     stops = tuple(_stops_of_groups(groups, index, find_preemptor))
-    undated = _undated_failures(incidents)
+    if undated := _undated_failures(incidents):
+        # Each of these may have begun a new run.
+        stops = tuple(replace(stop, ran_for=None) for stop in stops)
     if not is_complete:
         undated |= _undated_job_stops(job_signs, stops, undated.total())
     return JobStops(stops=stops, undated=tuple(sorted(undated.items())), is_complete=is_complete)
@@ -245,10 +245,23 @@ def _distinct_failures(signs: Sequence[StopSign]) -> list[StopSign]:
     ]
 
 
-def _incidents_of_job(signs: Sequence[StopSign]) -> Iterator[_Incident]:
+def _has_hit_pods(incident: _Incident, index: _RunIndex) -> bool:
+    """Whether Pods were on nodes at a sign about the whole job. A scheduler can withdraw its sign."""
+    at = incident.at
+    if incident.sign.cause in _BY_QUEUE:
+        return bool(index.survivors(at + SECOND, at - _SAME_MOMENT_US))
+    if incident.sign.cause is StopCause.RESTARTED_BY_OPERATOR:
+        return bool(index.survivors(at, at - _SAME_STOP_US))
+    return bool(index.ended_between(at - _SAME_MOMENT_US, at + _SAME_STOP_US))
+
+
+def _incidents_of_job(signs: Sequence[StopSign], runs: Iterable[PodRun]) -> Iterator[_Incident]:
+    explained = {run.name for run in runs if run.signs or run.was_deleted}
     dated_causes = {sign.cause for sign in signs if not sign.is_counter}
     for sign in dict.fromkeys(signs):
         if sign.is_counter and (not sign.at or sign.cause in dated_causes):
+            continue
+        if sign.cause in FAILURES and sign.named_pod in explained:
             continue
         # An operator acts after the member that failed in the same second.
         delay = SECOND - 1 - sign.at % SECOND if sign.cause is StopCause.RESTARTED_BY_OPERATOR else 0
@@ -281,12 +294,13 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) ->
         return False
     has_restarted = index.has_binding(first.at, incident.at - 1)
     if cause in FAILURES:
-        if delay <= _SAME_STOP_US:
-            return True
+        if delay <= _SAME_STOP_US or incident.run is None:
+            return delay <= _SAME_STOP_US
         is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
         return delay <= _SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
     if cause in _REACTIONS:
-        patience = _SAME_STOP_US if first.is_in_place else _SLOW_END_US
+        has_lost_pod = first.run is not None and not first.is_in_place
+        patience = _SLOW_END_US if has_lost_pod else _SAME_STOP_US
         return delay <= patience and not index.has_binding(first.at, incident.at - _SAME_MOMENT_US)
     if first.sign.cause in FAILURES:
         return False
@@ -352,8 +366,6 @@ def _time_run(first: _Incident, run: PodRun, previous_at: int, index: _RunIndex)
     """Return for how long the job had run without a stop; None if the source does not show its start."""
     start = _start_of(run)
     if start is None:
-        return None
-    if first.sign.cause in FAILURES and first.sign.count > 1 and previous_at < start:
         return None
     if start < previous_at:
         restart = index.first_start_after(previous_at)
