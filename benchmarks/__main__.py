@@ -26,6 +26,7 @@ MODULES = {
     "startup": ("P28", "P29", "P120"),
     "pages": ("P30", "P31", "P86", "P87"),
     "record": ("P32", "P35", "P36", "P37", "P88"),
+    "record_events": ("P160", "P161"),
     "record_large": ("P33", "P34"),
     "devices": ("P38",),
     "quota": ("P39",),

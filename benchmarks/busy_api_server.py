@@ -1,18 +1,28 @@
 """An API server with many running Pods, and Jobs that come and go. It also measures the reference."""
 
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import product
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from threading import Event
 from typing import Any, Final
 from urllib.parse import parse_qs
 
 import msgspec
 
-from benchmarks.listed_pods import CREATED, DELETED, JOB, LIFE, PODS_A_NODE, listed_node, listed_pod, name_of
+from benchmarks.listed_pods import (
+    CREATED,
+    DELETED,
+    JOB,
+    LIFE,
+    PODS_A_NODE,
+    listed_node,
+    listed_pod,
+    name_of,
+    usual_events,
+)
 
 RATE: Final = 500
 """Watch events a second."""
@@ -26,6 +36,7 @@ _ANSWERS: Final[dict[str, Any]] = {
         "resources": [
             {"kind": "Pod", "name": "pods", "namespaced": True, "verbs": ["list", "watch"]},
             {"kind": "Node", "name": "nodes", "verbs": ["list", "watch"]},
+            {"kind": "Event", "name": "events", "namespaced": True, "verbs": ["list", "watch"]},
         ]
     },
     "/api/v1/namespaces": {"items": [{"metadata": {"uid": "bench"}}]},
@@ -33,12 +44,17 @@ _ANSWERS: Final[dict[str, Any]] = {
 
 
 class BusyApiServer(ThreadingHTTPServer):
-    """Lists `pods`. Once `busy` is set, a watch gets the lives of `jobs` Jobs, then a waiting Pod."""
+    """Lists `pods`. Once `busy` is set, a watch gets the lives of `jobs` Jobs, then a waiting Pod.
 
-    def __init__(self, pods: int, jobs: int) -> None:
+    If a `scheduler` is named, the Pods of these Jobs get its usual Events, and those of a kubelet.
+    """
+
+    def __init__(self, pods: int, jobs: int, scheduler: str = "") -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.pods, self.nodes, self.jobs = pods, pods // PODS_A_NODE, jobs
         self.busy, self.closed = Event(), Event()
+        self._scheduler = scheduler
+        self._events: SimpleQueue[dict[str, Any]] = SimpleQueue()
         self.decoding_s = 0.0
         """The cpu that msgspec took to decode the Pods that were sent into dictionaries, one by one."""
         self.created: SimpleQueue[tuple[str, float]] = SimpleQueue()
@@ -59,12 +75,24 @@ class BusyApiServer(ThreadingHTTPServer):
             if (stage, index) == (CREATED, 0):
                 self.created.put(("/".join(name_of(number)), due))
             change = {CREATED: b"ADDED", DELETED: b"DELETED"}.get(stage, b"MODIFIED")
-            sent.append(listed_pod(number, self.nodes, stage, count + 2))
+            sent.append(listed_pod(number, self.nodes, stage, count + 2, self._scheduler))
             yield _line(change, sent[-1])
+            for event in usual_events(number, stage, self._scheduler) if self._scheduler else ():
+                self._events.put(event)
             if len(sent) == JOB * len(LIFE):
                 self._decode(sent)
                 sent.clear()
         yield _line(b"ADDED", listed_pod(self.pods + self.jobs * JOB, self.nodes, CREATED, 2**40))
+
+    def kube_events(self, field_selector: str) -> Iterator[bytes]:
+        while not self.closed.is_set():
+            try:
+                event = self._events.get(timeout=60)
+            except Empty:
+                yield _line(b"BOOKMARK", b'{"metadata":{"resourceVersion":"1"}}')
+                continue
+            if f"reason!={event['reason']}" not in field_selector.split(","):
+                yield _line(b"ADDED", msgspec.json.encode(event))
 
     def _decode(self, pods: Iterable[bytes]) -> None:
         """The reference is measured while the recorder works, since the speed of a machine changes."""
@@ -92,10 +120,14 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"%x\r\n%b\r\n" % (len(chunk), chunk))
         self.wfile.write(b"0\r\n\r\n")
 
-    def _chunks(self, path: str, query: Iterable[str]) -> Iterator[bytes]:
+    def _chunks(self, path: str, query: Mapping[str, list[str]]) -> Iterator[bytes]:
         server, of_pods = self.server, path.endswith("/pods")
         if "watch" not in query:
             yield msgspec.json.encode(_ANSWERS.get(path, {"metadata": {"resourceVersion": "1"}}))
+        elif path.endswith("/events") and "sendInitialEvents" in query:
+            yield _line(b"BOOKMARK", _END_OF_LIST)
+        elif path.endswith("/events"):
+            yield from server.kube_events(query["fieldSelector"][0])
         elif "sendInitialEvents" in query:
             nodes = (_line(b"ADDED", listed_node(number)) for number in range(server.nodes))
             yield from server.listed() if of_pods else nodes

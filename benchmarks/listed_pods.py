@@ -4,6 +4,7 @@ Each Pod has its own uid, index label, volume name, addresses and times. Each Jo
 """
 
 import hashlib
+import time
 import uuid
 from functools import cache
 from typing import Any, Final
@@ -18,6 +19,20 @@ CREATED, BOUND, STARTING, RUNNING, SUCCEEDED, RELEASED, DELETING, DELETED = LIFE
 """The watch events of a Pod. It is released when the Job controller has removed its finalizer."""
 
 _CONDITIONS: Final = ("PodScheduled", "PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady")
+_KUBELET_EVENTS: Final = (
+    (STARTING, "Pulled", 'Container image "train:1" already present on machine'),
+    (STARTING, "Created", "Created container: main"),
+    (STARTING, "Started", "Started container main"),
+    (DELETING, "Killing", "Stopping container main"),
+)
+_SCHEDULED: Final = (BOUND, "Scheduled", "Successfully assigned the Pod to its node")
+_YUNIKORN_EVENTS: Final = (
+    (CREATED, "Scheduling", "The Pod is queued and waiting for allocation"),
+    (CREATED, "GangScheduling", "Pod belongs to the taskGroup main, it will be scheduled as a gang member"),
+    _SCHEDULED,
+    (BOUND, "PodBindSuccessful", "Pod is successfully bound to its node"),
+    (SUCCEEDED, "TaskCompleted", "Task is completed"),
+)
 
 
 def name_of(number: int) -> tuple[str, str]:
@@ -38,13 +53,43 @@ def listed_node(number: int) -> bytes:
     return msgspec.json.encode({"metadata": metadata, "status": {"allocatable": room, "capacity": room}})
 
 
-def listed_pod(number: int, nodes: int, stage: int = RUNNING, version: int = 1) -> bytes:
+def listed_pod(number: int, nodes: int, stage: int = RUNNING, version: int = 1, scheduler: str = "") -> bytes:
     metadata, spec, status = _metadata(number, stage), _spec(number), _status(number, stage)
     metadata["managedFields"] = _managed_fields(stage)
     metadata["resourceVersion"] = str(version)
+    if scheduler:
+        spec["schedulerName"] = scheduler
     if stage >= BOUND:
         spec["nodeName"] = f"node-{number % nodes}"
     return msgspec.json.encode({"metadata": metadata, "spec": spec, "status": status})
+
+
+def usual_events(number: int, stage: int, scheduler: str) -> list[dict[str, Any]]:
+    """Return the Normal Events that a healthy Pod gets now, at a stage of its life."""
+    namespace, name = name_of(number)
+    about = {"apiVersion": "v1", "kind": "Pod", "name": name, "namespace": namespace, "uid": _uid(name)}
+    now = rfc3339(int(time.time()) * SECOND)
+    of_scheduler = _YUNIKORN_EVENTS if scheduler == "yunikorn" else (_SCHEDULED,)
+    return [
+        {
+            "metadata": {
+                "name": f"{name}.{reason}",
+                "namespace": namespace,
+                "uid": _uid(name + reason),
+                "resourceVersion": str(number * len(LIFE) + stage),
+            },
+            "involvedObject": about,
+            "type": "Normal",
+            "reason": reason,
+            "message": message,
+            "reportingComponent": reporter,
+            "firstTimestamp": now,
+            "lastTimestamp": now,
+        }
+        for reporter, events in ((scheduler, of_scheduler), ("kubelet", _KUBELET_EVENTS))
+        for its_stage, reason, message in events
+        if its_stage == stage
+    ]
 
 
 def _metadata(number: int, stage: int) -> dict[str, Any]:

@@ -34,6 +34,7 @@ from ganger.worker.cluster import Cluster
 
 PODS: Final = 20_000
 FEW_PODS: Final = 100
+PROGRAM: Final = Path(sys.executable).with_name("ganger")
 JOBS: Final = 60
 DECODING: Final = "msgspec, the same Pods one by one"
 
@@ -96,11 +97,9 @@ def _why_s(reader: Cluster, pod: str) -> float:
 class RecorderRun:
     """A recorder that runs, its server, and its log."""
 
-    def __init__(self, folder: Path, server: BusyApiServer, log: EventLog) -> None:
+    def __init__(self, folder: Path, server: BusyApiServer, log: EventLog, program: Path) -> None:
         words = "--store log.db --cluster bench record --kubeconfig config".split()
-        self._start = partial(
-            subprocess.Popen, [Path(sys.executable).with_name("ganger"), *words], cwd=folder
-        )
+        self._start = partial(subprocess.Popen, [program, *words], cwd=folder)
         self._process = self._start()
         self._waiting_pod = "/".join(name_of(server.pods + server.jobs * JOB))
         self.server = server
@@ -169,17 +168,19 @@ class RecorderRun:
 
 
 @contextmanager
-def recording(pods: int, jobs: int = 0) -> Iterator[RecorderRun]:
+def recording(
+    pods: int, jobs: int = 0, scheduler: str = "", program: Path = PROGRAM
+) -> Iterator[RecorderRun]:
     """A recorder that has just been started, for a cluster of `pods` in which `jobs` will run."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=True)))
-        server = stack.enter_context(BusyApiServer(pods, jobs))
+        server = stack.enter_context(BusyApiServer(pods, jobs, scheduler))
         Thread(target=server.serve_forever).start()
         for end in (server.shutdown, server.closed.set, server.busy.set):
             stack.callback(end)
         (folder / "config").write_text(_kubeconfig(server.server_port))
-        yield stack.enter_context(closing(RecorderRun(folder, server, EventLog(store, "bench"))))
+        yield stack.enter_context(closing(RecorderRun(folder, server, EventLog(store, "bench"), program)))
 
 
 def _kubeconfig(port: int) -> str:
