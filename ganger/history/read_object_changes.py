@@ -285,7 +285,8 @@ class ObservedChangeDescriber:
             words = f"{manifest['reason']}: {manifest['message']}"
             of = self._suffix_naming_other_object(Ref(about["kind"], ref.namespace, about["name"]))
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
-            return ObservedChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
+            may_block = about.get("uid") not in self._deleted_uids and "isNote" not in manifest
+            return ObservedChange(text, may_block, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
             words = "; ".join(_describe_pod_problems(manifest["status"]))
             of = self._suffix_naming_other_object(Ref("Pod", ref.namespace, ref.name))

@@ -24,7 +24,7 @@ from ganger.domain.workloads.reporters import disruptions, kubelet
 from ganger.domain.workloads.trimming.verdicts import EVENT
 
 SubjectSign: TypeAlias = tuple[str, str, StopSign]
-"""The subject and the uid of an object, and a sign about it. The uid is empty if the source lacks it."""
+"""The subject and the uid of an object, and a sign about it. An unknown uid is empty, or is the key."""
 _StatusReader: TypeAlias = Callable[[ManifestSection, int], Iterable[StopSign]]
 
 _SAME_OCCURRENCE_US: Final = 2 * SECOND
@@ -57,9 +57,8 @@ def signs_in_object(kind: str, manifest: Mapping[str, Any], seen_at: int = 0) ->
     namespace = metadata.get("namespace", "")
     if kind == KUBE_EVENT.name:
         about = manifest["about"]
-        uid = "" if "/" in about["uid"] else about["uid"]  # the taint manager names a Pod without its uid
         for sign in _event_signs(manifest):
-            yield f"{about['kind']}/{namespace}/{about['name']}", uid, sign
+            yield f"{about['kind']}/{namespace}/{about['name']}", about["uid"], sign
     elif kind in _STATUS_READERS:
         subject_kind = "Pod" if kind == POD_STATUS.name else kind.partition(".")[0]
         for sign in _read_status(_STATUS_READERS[kind][1], manifest, seen_at):

@@ -22,6 +22,7 @@ from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.read_kinds.events import stored_events
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import require_attempt_payload
 from ganger.why.case.case import Case
@@ -61,7 +62,10 @@ def _is_simple_pending_job(case: Case, unit: SchedulingUnit, manifests: HasManif
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
         return False
     if any(
-        pod.nominated or pod.deletion or was_binding_refused(pod) or case.kube_events_about(pod.uid)
+        pod.nominated
+        or pod.deletion
+        or was_binding_refused(pod)
+        or stored_events(state, pod.namespace, pod.uid)
         for pod in job.pods
     ):
         return False

@@ -17,7 +17,8 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, events_about
+from ganger.domain.workloads.reporters.other_schedulers import is_same_scheduler
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
@@ -164,9 +165,13 @@ def _is_scheduler_active(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     ):
         return True
     said = (
-        each for pod in job.pending if pod.spec.scheduler == name for each in case.kube_events_about(pod.uid)
+        each
+        for pod in job.pending
+        if pod.spec.scheduler == name
+        for each in events_about(state, pod.namespace, pod.uid, with_notes=True)
     )
-    if any(each.by == name or "Bind" in each.reason for each in said):  # a binder acts on its choice
+    # A binder acts on the scheduler's choice.
+    if any(is_same_scheduler(each.by, name) or "Bind" in each.reason for each in said):
         return True
     # Volcano reports nothing of a gang whose Queue is missing, and KAI nothing once it has chosen nodes.
     if is_blocked_by_gang_queue(case) or waits_for_kai_binder(case):
