@@ -105,12 +105,18 @@ class _Incident(NamedTuple):
 class _RunIndex:
     """The runs of a job, sorted by their times, so that no stop needs a search of all runs."""
 
-    def __init__(self, runs: Iterable[PodRun]) -> None:
+    def __init__(self, runs: Iterable[PodRun], *, is_complete: bool) -> None:
+        self.is_complete = is_complete
         self.runs = sorted(runs, key=lambda run: (run.bound or 0, run.name))
         self._bindings = [run.bound or 0 for run in self.runs]
         self._by_end = sorted(self.runs, key=_end_of)
         self._starts = sorted(start for run in self.runs if (start := _start_of(run)) is not None)
         self._longest = list(accumulate(self.runs, _two_longest_on_different_nodes, initial=[]))
+        self._periods = sorted(_period_starts(self.runs))
+
+    def start_of_period(self, start: int) -> int:
+        """Return since when the job had Pods without a pause, given the start of a Pod."""
+        return self._periods[max(bisect_right(self._periods, start) - 1, 0)]
 
     def has_binding(self, after: int, until: int) -> bool:
         return bisect_right(self._bindings, until) > bisect_right(self._bindings, after)
@@ -127,6 +133,16 @@ class _RunIndex:
     def first_start_after(self, at: int) -> int:
         index = bisect_right(self._starts, at)
         return self._starts[index] if index < len(self._starts) else _NEVER
+
+
+def _period_starts(runs: Sequence[PodRun]) -> Iterator[int]:
+    """Yield the start of each run before which the job had no Pod on a node."""
+    last_end = -_NEVER
+    for run in runs:
+        if (start := _start_of(run)) is not None:
+            if (run.bound or start) > last_end + _SAME_MOMENT_US:
+                yield start
+            last_end = max(last_end, _end_of(run))
 
 
 def _two_longest_on_different_nodes(longest: list[PodRun], run: PodRun) -> list[PodRun]:
@@ -165,7 +181,7 @@ def merge_signs(
     incidents = [incident for run in runs if run.signs for incident in _incidents_of_pod(run)]
     if not incidents and not job_signs:
         return JobStops(is_complete=is_complete)
-    index = _RunIndex(runs)
+    index = _RunIndex(runs, is_complete=is_complete)
     incidents.extend(
         each for each in _incidents_of_job(job_signs, runs) if not is_complete or _has_hit_pods(each, index)
     )
@@ -318,16 +334,18 @@ def _have_same_node(one: _Incident, other: _Incident) -> bool:
 def _stops_of_groups(
     groups: Sequence[Sequence[_Incident]], index: _RunIndex, find_preemptor: Callable[[StopSign], str | None]
 ) -> Iterator[Stop]:
-    times = [-1, *(group[0].at for group in groups), _NEVER]
-    for group, previous_at, next_at in zip(groups, times, times[2:], strict=False):
+    previous = None
+    next_times = [*(group[0].at for group in groups[1:]), _NEVER]
+    for group, next_at in zip(groups, next_times, strict=False):
         first = group[0]
+        at = first.at if first.run else first.sign.at
         sign = _leading_sign(group)
         ended = _ended_runs(group, index, next_at)
         named = (run for run in ended if sign.named_pod in ("", run.name))
         run = first.run or next(named, PodRun(name=sign.named_pod))
         peers = index.survivors(first.at, first.at)
         yield Stop(
-            at=first.at if first.run else first.sign.at,
+            at=at,
             cause=sign.cause,
             by=sign.by,
             preemptor=find_preemptor(sign) if sign.preemptor else None,
@@ -338,10 +356,11 @@ def _stops_of_groups(
             node=run.node,
             pods=tuple(sorted({each.name for each in ended})),
             had_peers_elsewhere=bool(run.node) and any(peer.node not in ("", run.node) for peer in peers),
-            ran_for=_time_run(first, run, previous_at, index),
+            ran_for=_time_run(at, run, previous, index),
             position=min(each.sign.position for each in group),
             said=sign.said,
         )
+        previous = first
 
 
 def _leading_sign(group: Sequence[_Incident]) -> StopSign:
@@ -362,15 +381,18 @@ def _ended_runs(group: Sequence[_Incident], index: _RunIndex, next_at: int) -> l
     return [*(each.run for each in group if each.run), *deleted]
 
 
-def _time_run(first: _Incident, run: PodRun, previous_at: int, index: _RunIndex) -> int | None:
-    """Return for how long the job had run without a stop; None if the source does not show its start."""
+def _time_run(at: int, run: PodRun, previous: _Incident | None, index: _RunIndex) -> int | None:
+    """Return for how long the job had run without a stop or a pause; None if its start is unknown."""
     start = _start_of(run)
     if start is None:
         return None
-    if start < previous_at:
-        restart = index.first_start_after(previous_at)
-        start = restart if restart < first.at else previous_at
-    return max(0, (first.at if first.run else first.sign.at) - start)
+    if index.is_complete:
+        start = index.start_of_period(start)
+    if previous is not None:
+        replaced = index.first_start_after(previous.at)
+        has_kept_pods = previous.is_in_place or replaced > at
+        start = max(start, previous.at if has_kept_pods else replaced)
+    return max(0, at - start)
 
 
 def _undated_failures(incidents: Sequence[_Incident]) -> Counter[StopCause]:
