@@ -4,7 +4,6 @@ import json
 import re
 from collections import Counter
 from contextlib import closing
-from datetime import datetime
 from itertools import product
 from pathlib import Path
 from random import Random
@@ -13,7 +12,7 @@ from typing import NamedTuple
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.stopped_jobs.cluster import START_S, PlayedCluster, timestamp
+from support.stopped_jobs.cluster import START_S, PlayedCluster, seconds_of, timestamp
 from support.stopped_jobs.jobs import PlayedJob
 from support.stopped_jobs.script import KINDS, play
 from support.stores.empty_store import open_new_store
@@ -56,9 +55,9 @@ def played(request, tmp_path_factory):
 def ask(capsys, monkeypatch):
     ganger = Ganger(capsys, monkeypatch)
 
-    def answer_as_json(*words):
+    def answer_as_json(*words, code=0):
         result = ganger(*map(str, words), "-n", "team", "-o", "json")
-        assert result.code == 0, result
+        assert result.code == code, result.err
         return json.loads(result.out)
 
     return answer_as_json
@@ -66,10 +65,6 @@ def ask(capsys, monkeypatch):
 
 def target_of(job):
     return f"{job.manifest['kind'].lower()}/{job.name}"
-
-
-def seconds_of(time):
-    return int(datetime.fromisoformat(time).timestamp())
 
 
 def test_why_lists_the_stops_of_the_diary(played, ask):
@@ -80,6 +75,17 @@ def test_why_lists_the_stops_of_the_diary(played, ask):
         for stop, entry in zip(stops, job.diary, strict=True):
             assert (stop["pod"], stop["node"]) in entry.first_pods.items()
         assert [each["ranSeconds"] for each in stops] == [each.ran_for for each in job.diary], job.name
+
+
+def test_why_says_after_which_stop_a_job_waits(played, ask):
+    for job in played.jobs:
+        for count, entry in enumerate(job.diary, 1):
+            if entry.waited:
+                moment = timestamp(entry.at + entry.waited - 1)
+                answer = ask("--store", played.store, "why", target_of(job), "--at", moment, code=1)
+                assert len(answer["stops"]) == count, (job.name, moment)
+                assert answer["stops"][-1]["cause"] == entry.cause, (job.name, moment)
+                assert answer["stopSummary"]["isLastTold"], (job.name, moment)
 
 
 def test_the_story_has_the_stops_and_the_waits_of_the_diary(played, ask):
@@ -122,6 +128,6 @@ def test_a_dump_gives_no_stop_that_did_not_happen(played, ask):
             if not is_consequence:
                 assert stop["cause"] in {entry.cause, *VAGUER_CAUSES.get(entry.cause, ())}, job.name
                 assert stop["pod"] in (None, *entry.first_pods)
-        if summary := answer["stopSummary"]:
+        if summary := answer.get("stopSummary"):
             assert summary["atLeast"]
             assert summary["count"] <= len(job.diary), job.name

@@ -81,6 +81,9 @@ def test_a_record_shows_two_preemptions_and_a_drain_and_a_dump_adds_no_stop(tmp_
     with shared_cluster(tmp_path, controllers="job") as real, real.kube_scheduler(), recording(real, store):
         add_node(real, "n1")
         add_node(real, "n3")
+        real.create(pod("probe"))
+        wait_until(lambda: "probe" in ganger("--store", store, "get", "pods").out, "Pods are recorded")
+        real.delete("Pod", "probe", gracePeriodSeconds=0)
         real.create(URGENT, job("train", nodeSelector={"pool": "main"}))
         real.create(job("train-2", nodeSelector={"pool": "other"}))
         happened = [preempt(real, "train", "hot", "main")]

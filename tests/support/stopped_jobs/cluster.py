@@ -30,6 +30,10 @@ def timestamp(seconds):
     return datetime.fromtimestamp(seconds, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
+def seconds_of(time):
+    return int(datetime.fromisoformat(time).timestamp())
+
+
 class PlayedCluster:
     """The objects of a cluster. A recorder writes each change into `store`. Times are in seconds."""
 

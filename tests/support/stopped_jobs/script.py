@@ -32,7 +32,7 @@ def play(cluster, kind):
     for job in (main, similar):
         if isinstance(job, BatchJob) and random.random() < 0.3:
             job.finish()
-    cluster.wait(60)
+    cluster.wait(11 * 60)  # so that a restarted container has proved to run
     cluster.add_node()  # a record ends at its last change
     cluster.wait(0)
     return deleted, main, similar
