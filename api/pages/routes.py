@@ -261,11 +261,12 @@ def _render_object_page(
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     history = _history_values(cluster, kind, key, after=after, until=page.position)
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
+    has_help = waits or explanation.is_failed_group
     answer = page.render(
         "object.html",
         title=page.names.title(explanation.object.subject),
-        later=LATER_MARKER if waits or is_gang else "",
-        waits=waits,
+        later=LATER_MARKER if has_help or is_gang else "",
+        has_help=has_help,
         is_gang=is_gang,
         subject=subject,
         answer=explanation,
@@ -275,7 +276,7 @@ def _render_object_page(
         **_job_size_and_headline_figures(cluster, explanation, progress),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
-    parts = [partial(render_remedies_part, request, served, page, question, explanation)] if waits else []
+    parts = [partial(render_remedies_part, request, served, page, question, explanation)] if has_help else []
     if is_gang:
         parts.append(
             partial(

@@ -18,6 +18,7 @@ class Code:
     CONTROLLER_NO_PODS: Final = "controller.noPods"
     CONTROLLER_NOT_READY: Final = "controller.notReady"
     CONTROLLER_NOT_RESUMED: Final = "controller.notResumed"
+    CONTROLLER_PODS_FAILED: Final = "controller.podsFailed"
     CONTROLLER_PODS_NOT_MADE: Final = "controller.podsNotMade"
     CONTROLLER_PODS_NOT_READ: Final = "controller.podsNotRead"
     CONTROLLER_RESTARTS: Final = "controller.restarts"

@@ -157,11 +157,15 @@ class _PendingQueue:
 class QuotaCycles:
     """Simulates Kueue's scheduling cycles for the queues of one cohort tree.
 
-    `unknown` has the Workloads whose outcome cannot be predicted, with the reasons.
+    `unknown` has the Workloads whose outcome cannot be predicted, with the reasons. A preemptor of one of
+    the Workloads in `unreleased` never gets their quota, and stays the head of its queue.
     """
 
-    def __init__(self, draft: QuotaDraft, waiting: Iterable[KueueWorkload]) -> None:
+    def __init__(
+        self, draft: QuotaDraft, waiting: Iterable[KueueWorkload], unreleased: frozenset[str] = frozenset()
+    ) -> None:
         self.draft = draft
+        self._unreleased = unreleased
         self.unknown: dict[str, tuple[QueueStop, ...]] = {}
         self.moved = True
         self._lines: dict[str, _PendingQueue] = {}
@@ -222,7 +226,9 @@ class QuotaCycles:
                 if self.draft.steps > MOST_STEPS:
                     self._abort_at_step_limit()
                     return []
-                bids.append(self._compute_or_reuse_bid(head, pending.queue))
+                bid = self._compute_or_reuse_bid(head, pending.queue)
+                if self._unreleased.isdisjoint(holder.key for holder, _ in bid.victims):
+                    bids.append(bid)
         turns = self._contest.grant_quota_in_cycle_order(
             [bid for bid in bids if self._check_topology_modelled(bid)]
         )
@@ -291,7 +297,7 @@ def run_until_settled(objects: QuotaObjects, fits_topology: FitsTopology | None 
     unknown: dict[str, tuple[QueueStop, ...]] = {}
     at_rest = True
     for _, waiting in sorted(waiting_workloads_by_root(draft).items(), key=lambda item: item[0] or ()):
-        cycles = QuotaCycles(draft, waiting)
+        cycles = QuotaCycles(draft, waiting, objects.overdue_evictions)
         preempted: dict[str, Admission] = {}
         for turn in run_cycles_and_yield_turns(cycles):
             if not turn.granted:
@@ -344,6 +350,8 @@ def waiting_workloads_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[
 def _apply_due_evictions(draft: QuotaDraft) -> Iterable[QuotaEviction]:
     """Release the quota of Workloads that are evicted or due for it, and yield only the new evictions."""
     for key, workload in sorted(draft.objects.workloads.items()):
+        if key in draft.objects.overdue_evictions:
+            continue
         reason = due_eviction_reason(draft.objects, workload)
         if reason or (workload.evicted and not workload.finished):
             draft.release(workload)

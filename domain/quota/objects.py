@@ -182,7 +182,8 @@ class QuotaObjects(msgspec.Struct, frozen=True, kw_only=True):
     `namespaces` has the labels of each Namespace that was read. `checks` has for each AdmissionCheck whether
     it is active. `unread` names the kinds, such as "ResourceFlavor", of which the input may lack objects:
     a missing object of such a kind gives "cannot tell"; any other is taken not to exist.
-    `now_us` decides whether a backoff is over.
+    `now_us` decides whether a backoff is over. `overdue_evictions` has the keys of the evicted Workloads
+    that should have given their quota back long ago, and so are not expected to.
     """
 
     flavors: Mapping[str, ResourceFlavor] = {}
@@ -195,3 +196,4 @@ class QuotaObjects(msgspec.Struct, frozen=True, kw_only=True):
     fair_sharing: bool = False
     unread: frozenset[str] = frozenset()
     now_us: int = 0
+    overdue_evictions: frozenset[str] = frozenset()

@@ -185,12 +185,15 @@ class AdmissionDescriber:
 
 
 def job_of_workload(workload: ReadObject) -> Ref:
-    """Return the owner of a Kueue Workload; the Workload itself if it has none."""
+    """Return the owner of a Kueue Workload; the Workload itself if it has none, or several Pods own it."""
     itself, owners = (
         Ref.parse(f"Workload/{workload.key}"),
         OwnerMetadata.from_metadata(workload.manifest["metadata"]).owners,
     )
-    return Ref(owners[0].kind, itself.namespace, owners[0].name) if owners else itself
+    is_pod_group = len(owners) > 1 and owners[0].kind == "Pod"
+    if is_pod_group or not owners:
+        return itself
+    return Ref(owners[0].kind, itself.namespace, owners[0].name)
 
 
 def _new_admission_steps(

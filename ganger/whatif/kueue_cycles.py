@@ -15,7 +15,8 @@ from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.whatif.forking.forks import Fork
-from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.case import NO_JOB, SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
 from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.worker.object_views import record_of
 
@@ -79,6 +80,7 @@ def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDeci
                 key = found.workload.key
                 workloads[key], jobs[key], stops[key] = found.workload, ref, found.stops
     objects = replace(reading.objects, workloads=workloads, now_us=fork.clock.now())
+    objects = with_overdue_evictions(case_in_fork(fork, NO_JOB), objects)
     waiting = {key: found for key, found in stops.items() if found and workloads[key].reservation is None}
     taking_part = {key: each for key, each in workloads.items() if key not in waiting}
     settled = run_until_settled(replace(objects, workloads=taking_part), TopologyRoom(state).fits)

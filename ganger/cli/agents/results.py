@@ -190,6 +190,7 @@ class QueuedJob(ToolData):
     amounts: str
     since: str | None = None
     priority: int | None = None
+    stalled: str | None = None
 
 
 class ToolQueue(ToolData):

@@ -85,7 +85,7 @@ def command(
 
     KIND can be any kind of job: job/llama, pytorchjob/llama, deployment/web. Without a kind, a unique part of
     a name is enough. Exit code 0: the job has started, or the Pod or group is scheduled with its minimum; 1:
-    it is not, or ganger cannot tell; 2: the name is unknown.
+    it is not, the group's Pods have failed, or ganger cannot tell; 2: the name is unknown.
 
     Without a name, it lists the jobs that have not started, grouped by cause, and searches for no remedies.
     Exit code 1: there is such a job, or no Pod was read.
@@ -124,6 +124,8 @@ def command(
     with open_question_backend(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     print_explanation(explanation)
+    if explanation.is_failed_group:
+        return 1
     return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 

@@ -54,11 +54,24 @@ def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE
     if jobs:
         page.add_blank_line()
         add_listing_table(page, _JOB_COLUMNS, style_rows(jobs), align="<<<<~", spare=("SINCE",))
-    if notes := [f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in queue.notes]:
+    if notes := [
+        f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in _notes_of(queue)
+    ]:
         page.add_blank_line()
         for note in notes:
             page.add_line(note, hang=4)
     return page.text()
+
+
+def _notes_of(queue: QuotaQueue) -> Iterator[str]:
+    yield from queue.notes
+    for job in queue.holders:
+        if job.stalled:
+            yield f"{_job_name(job)} keeps its quota, although {job.stalled}."
+
+
+def _job_name(job: QuotaJob) -> str:
+    return HIDDEN_JOB if job.job is None else format_subject(job.job)
 
 
 def _quota_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
@@ -75,7 +88,6 @@ def _quota_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
 def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None) -> Iterator[Sequence[str]]:
     shown = jobs[:most]
     for job in shown:
-        name = HIDDEN_JOB if job.job is None else format_subject(job.job)
-        yield queue, name, state, job.since or "-", job.amounts_in_words() or "-"
+        yield queue, _job_name(job), state, job.since or "-", job.amounts_in_words() or "-"
     if more := len(jobs) - len(shown):
         yield queue, f"and {more} more", state, "-", f"see `ganger quota {queue}`"

@@ -26,6 +26,7 @@ from ganger.domain.describing.figures import (
     TreeNode,
     VerdictKind,
 )
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Loss, Outlook
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownQuote, ShownWarning
@@ -356,6 +357,13 @@ class Explanation(Brief, frozen=True, kw_only=True):
     def all_ended(self) -> bool:
         """Return True for a group, or a Pod of a group, whose members have all ended."""
         return self.placed and self.quorum is not None and not self.quorum.created
+
+    @property
+    def is_failed_group(self) -> bool:
+        """Return True for a group whose members have all ended, of which too few have succeeded."""
+        if self.object.kind == "Pod" or self.started is not False:
+            return False
+        return self.all_ended or any(each.code == Code.CONTROLLER_PODS_FAILED for each in self.findings)
 
 
 def explanation_at_level(explanation: Explanation, level: int) -> Brief:

@@ -15,7 +15,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.why.answer.explanation import ShownStop, StopSummary
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US
+from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
 from ganger.why.checks.forbidden_commands import delegate_if_forbidden
 
 _CRASHES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED)

@@ -31,6 +31,8 @@ from ganger.worker.object_views import record_of
 
 SCHEDULED_KINDS: Final = (POD.name, POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 
+NO_JOB: Final = Ref("", "", "")
+"""The `ref` of a Case that serves only for questions about all jobs."""
 T = TypeVar("T")
 
 

@@ -11,6 +11,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.CONTROLLER: (
         "ended.JobDeletedCheck",
         "ended.JobEndedCheck",
+        "failed_group.GroupPodsFailedCheck",
         "suspended.SuspendedCheck",
         "suspended.ScaledToZeroCheck",
         "cron_jobs.MissedRunsCheck",
@@ -30,6 +31,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.QUEUE: (
         "kueue.not_queued.FinishedOrRemoteWorkloadCheck",
         "kueue.stops.WorkloadPreconditionsCheck",
+        "kueue.turn.OverdueEvictionCheck",
         "kueue.not_queued.LeftoverWorkloadCheck",
         "kueue.topology.KueueTopologyCheck",
         "kueue.turn.BehindOtherWorkloadCheck",

@@ -26,7 +26,7 @@ from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
 from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue_after_change
 from ganger.why.checks.registry import checks_of
-from ganger.why.checks.started import has_started
+from ganger.why.checks.started import has_started, is_failed_group
 from ganger.worker.cluster import Cluster
 
 FindingsByCheck: TypeAlias = dict[Check, Sequence[Finding]]
@@ -120,7 +120,7 @@ def _relevant_stages(case: Case) -> list[Stage]:
     if state.observed is not None or state.read_objects:
         return list(Stage)
     can_block = {
-        Stage.CONTROLLER: bool(job.parts),
+        Stage.CONTROLLER: bool(job.parts) or is_failed_group(case),
         Stage.QUEUE: any(group.foreign for group in job.groups),
         Stage.CREATION: bool(job.parts),
         Stage.STARTUP: any(pod.bound_to is not None for pod in job.pods),

@@ -20,6 +20,7 @@ from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
+from ganger.why.case.failed_pods import has_failed_without_survivors
 from ganger.why.checks.common.node_health import is_node_lost
 
 _PER_POD_STAGES: Final = (Stage.CREATION, Stage.SCHEDULING)
@@ -60,6 +61,14 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return None
     is_known = job.needed is not None or job.pods or job.groups
     return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None
+
+
+def is_failed_group(case: Case) -> bool:
+    """Return True if too few Pods of a group have succeeded, the rest failed, and no job object was read."""
+    job = case.job
+    if not job.groups or any(part.facts for part in job.parts):
+        return False
+    return has_failed_without_survivors(job) and not enough_pods_run(case)
 
 
 def runs_under_other_controller(case: Case) -> bool:

@@ -2,10 +2,11 @@
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec import Raw
 
+from ganger.domain.findings.edits import ChangeObject
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.fractions import GROUP_LABEL, is_kai_reservation_pod
 from ganger.domain.kube.pod_affinity import term_selects_peer
@@ -190,8 +191,25 @@ def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> La
     others = [case.for_other_job(job) for job in users_of_nodes(case).ending if job not in spared]
     _end_pods(trial, (pod for other in others if _has_pods_to_come(other) for pod in other.job.bound))
     _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])
+    _complete_evictions(case, trial)
     trial.release_claims_and_reservations()
     return LaterCopy(trial)
+
+
+def _complete_evictions(case: Case, trial: Trial) -> None:
+    """Release the quota of the Workloads that Kueue is evicting, unless that is overdue."""
+    if CLUSTER_QUEUE.name not in case.state.read_objects:
+        return
+    from ganger.why.case.kueue.queued_workload import KueueSnapshot
+
+    def clear_admission(manifest: dict[str, Any]) -> None:
+        del manifest["status"]["admission"]
+
+    objects = case.cached_for_all_jobs(KueueSnapshot).objects
+    evicted = (key for key, each in objects.workloads.items() if each.evicted and each.reservation)
+    remaining = trial.state.read_objects.get(KUEUE_WORKLOAD.name, {})
+    if keys := [key for key in evicted if key in remaining and key not in objects.overdue_evictions]:
+        trial.edit([ChangeObject(KUEUE_WORKLOAD.name, key, clear_admission) for key in keys])
 
 
 def _has_pods_to_come(case: Case) -> bool:

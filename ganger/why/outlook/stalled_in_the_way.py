@@ -6,12 +6,13 @@ from typing import Final
 
 from msgspec import structs
 
-from ganger.domain.findings.finding import Finding, Fix, Outlook, Remedy
-from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.findings.finding import Finding, Outlook, Remedy
+from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS, should_examine_other_jobs
 from ganger.why.checks.awaited.stalled_jobs import (
     StalledJob,
+    deletion_of_all,
     describe_unstartable_job,
     diagnose_stalled_job,
     edits_simulating_job_end,
@@ -86,13 +87,5 @@ def _fewest_stalled_jobs(case: Case, findings: Sequence[Finding], *, can_wait: b
 
 def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
     yield from [each.inquiry for each in stalled if each.inquiry][:1]
-    deletions = [each.deletion for each in stalled if each.deletion]
-    if deletions and len(deletions) == len(stalled):
-        yield Remedy(
-            kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
-            phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions)),
-            edits=tuple(edit for each in deletions for edit in each.edits),
-            subjects=tuple(subject for each in deletions for subject in each.subjects),
-            commands=tuple(command for each in deletions for command in each.commands),
-            stops_no_work=all(each.stops_no_work for each in deletions),
-        )
+    if deletion := deletion_of_all(stalled):
+        yield deletion

@@ -16,6 +16,8 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.read_object_changes import job_of_workload
+from ganger.why.case.case import NO_JOB, Case
+from ganger.why.case.kueue.dead_workloads import DeadWorkload, dead_workloads
 from ganger.why.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,
@@ -24,12 +26,14 @@ from ganger.why.quota.listing import (
     quota_amount,
     quota_figures,
 )
+from ganger.worker.cluster import Cluster
 
 
-def kueue_queues(state: State) -> QueuesOfSystem:
+def kueue_queues(cluster: Cluster, state: State, now: int) -> QueuesOfSystem:
     """List Kueue's ClusterQueues and cohorts. A cohort's totals include quota that is not lent out."""
     reading = kueue_reading(state)
-    listed = _KueueListing(state, QuotaTree(reading.objects))
+    dead = dead_workloads(Case(cluster, state, now, NO_JOB))
+    listed = _KueueListing(state, QuotaTree(reading.objects), dead)
     unread = (
         f"{node.kind} {node.name} has status.effectiveQuotas, which were not read; its spec is shown"
         for node in reading.with_effective_quotas
@@ -41,7 +45,8 @@ def kueue_queues(state: State) -> QueuesOfSystem:
 class _KueueListing:
     """Collects each ClusterQueue's jobs, and sums quota and usage up the cohort tree."""
 
-    def __init__(self, state: State, tree: QuotaTree) -> None:
+    def __init__(self, state: State, tree: QuotaTree, dead: Mapping[str, DeadWorkload]) -> None:
+        self._dead = dead
         self.tree, self._state, self._objects = tree, state, tree.objects
         self._nominal: dict[QuotaNode, Counter[FlavorResource]] = defaultdict(Counter)
         self._used: dict[QuotaNode, Counter[FlavorResource]] = defaultdict(Counter)
@@ -111,6 +116,7 @@ class _KueueListing:
         amounts = reserved.usage if reserved else _requests_by_flavor(workload, queue)
         self._add_to_node_and_ancestors(self._used if reserved else self._waiting, queue.node, amounts)
         self._namespaces[queue.node].add(workload.namespace)
+        dead = self._dead.get(workload.key)
         job = QuotaJob(
             job=job_of_workload(self._state.read_objects[KUEUE_WORKLOAD.name][workload.key]).subject,
             amounts=tuple(
@@ -119,6 +125,7 @@ class _KueueListing:
             ),
             since=rfc3339(reserved.since_us if reserved else workload.queue_order_time_us),
             priority=workload.priority,
+            stalled=None if dead is None else dead.reason,
         )
         (self._holders if reserved else self._waiters)[queue.node].append(job)
 

@@ -55,6 +55,8 @@ class QuotaJob(msgspec.Struct, frozen=True, kw_only=True):
     since: str | None = None
     """Since when it does so, in RFC 3339."""
     priority: int | None = None
+    stalled: str | None = None
+    """Why the job keeps Kueue's quota in vain, such as `it was evicted 4h ago`. None for other jobs."""
 
     def amounts_in_words(self) -> str:
         """Return text such as `4 nvidia.com/gpu, 1 cpu in h100`."""

@@ -28,7 +28,7 @@ def has_queues(state: State) -> bool:
 
 def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListing:
     """Return all queues at `now` (microseconds), unredacted. `filter_listing` hides names from a user."""
-    systems = _queues_by_system(cluster, state)
+    systems = _queues_by_system(cluster, state, now)
     queues = [queue for system in systems for queue in system.queues]
     notes = [note for system in systems for note in system.notes]
     if not queues and not notes:
@@ -68,14 +68,14 @@ def filter_listing(
     return replace(listing, queues=queues, notes=notes)
 
 
-def _queues_by_system(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
+def _queues_by_system(cluster: Cluster, state: State, now: int) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
     from ganger.why.quota.gang_queues import kai_queues, volcano_queues
     from ganger.why.quota.kueue import kueue_queues  # it loads the model of Kueue
 
     return [
-        kueue_queues(state),
+        kueue_queues(cluster, state, now),
         *(each(state, cluster.manifests_at) for each in (volcano_queues, kai_queues)),
     ]
 

@@ -64,7 +64,9 @@ def test_why_and_pending_tools_give_the_known_cause_of_each_saved_case(case):
     text = "\n".join([*words, *(each["change"] for each in told["wouldHelp"])])
     assert _missing(truth["must"], text) == [], text
     assert _missing(truth["must_not"], text) == truth["must_not"], text
-    listed = [each["cause"]["code"] for each in waiting["items"] if each["job"] == told["job"]]
+    # The answer about a group has no `job`.
+    job = told.get("job") or {"kind": "PodGroup", "namespace": namespace, "name": name.partition("/")[2]}
+    listed = [each["cause"]["code"] for each in waiting["items"] if job.items() <= each["job"].items()]
     assert listed == [each["code"] for each in told["findings"][: truth["exit"]]]
 
 

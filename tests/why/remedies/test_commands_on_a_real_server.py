@@ -27,7 +27,11 @@ WITH_COMMANDS = [
     "control-affinity-retired",
     "label-retired",
 ]
-WITH_COMMANDS_FOR_KUEUE = ["kueue-priority-no-preemption"]
+WITH_COMMANDS_FOR_KUEUE = [
+    "kueue-evicted-keeps-quota",
+    "kueue-evicted-keeps-quota-self",
+    "kueue-priority-no-preemption",
+]
 """Kueue does not run on the control plane of the tests."""
 PATHS = {
     "PriorityClass": "/apis/scheduling.k8s.io/v1/priorityclasses",

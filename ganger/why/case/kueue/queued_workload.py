@@ -11,7 +11,6 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 from ganger.domain.quota.admission import AdmissionPredictor
 from ganger.domain.quota.answers import Admission, FitGrade, FlavorGrade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.cycles import run_until_settled
@@ -34,7 +33,13 @@ from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, stored_workload_manifest
+from ganger.why.case.kueue.dead_workloads import with_overdue_evictions
+from ganger.why.case.kueue.stored import (
+    condition_of,
+    group_of_workload,
+    is_finished_or_remote,
+    stored_workload_manifest,
+)
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
@@ -45,7 +50,7 @@ class KueueSnapshot:
 
     def __init__(self, case: Case) -> None:
         self._case = case
-        self.objects = quota_objects(case.state, case.now)
+        self.objects = with_overdue_evictions(case, quota_objects(case.state, case.now))
         self._nodes: dict[str, list[NodeFacts]] = {}
         self._jobs: dict[str, Ref] = {}
         self._pods: dict[str, tuple[Pod, ...]] = {}
@@ -115,9 +120,7 @@ class KueueSnapshot:
         return self._pods[key]
 
     def group_of(self, key: str) -> Group | None:
-        groups = self._case.state.groups
-        group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
-        return group if group is not None and group.foreign else None
+        return group_of_workload(self._case.state, key)
 
 
 @dataclass(frozen=True)

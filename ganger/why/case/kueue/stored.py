@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from ganger.domain.state.objects import Group
+from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE
@@ -24,6 +26,14 @@ def _find_stored_workload(case: Case) -> dict[str, Any] | None:
     return min(
         found, key=lambda each: (has_finished(each), not _is_pending_elastic_slice(each)), default=None
     )
+
+
+def group_of_workload(state: State, key: str) -> Group | None:
+    """Return the group that stands for the Workload `key` in the State."""
+    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
+
+    group = state.groups.get(suffixed_gang_key(key, "Kueue")) or state.groups.get(key)
+    return group if group is not None and group.foreign else None
 
 
 def _is_pending_elastic_slice(workload: Mapping[str, Any]) -> bool:

@@ -2,7 +2,7 @@
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec import structs
 
@@ -26,7 +26,6 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import (
     condition_of,
     has_finished,
-    is_workload_admitted,
     stored_workload_manifest,
 )
 from ganger.why.checks.common.program_logs import KUEUE, check_program_runs_remedy
@@ -34,6 +33,10 @@ from ganger.why.checks.registry import checks_of
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 from ganger.worker.object_views import record_of
 
+if TYPE_CHECKING:
+    from ganger.why.case.kueue.dead_workloads import DeadWorkload
+
+_PREBUILT: Final = "kueue.x-k8s.io/prebuilt-workload-name"
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
 _CLEANUP_US: Final = 60 * SECOND
 """The time that controllers get to clean up after a job."""
@@ -47,12 +50,30 @@ class StalledJob(NamedTuple):
     """A job that uses resources and will not end until someone acts; `clause` gives the reason.
 
     `deletion` is the remedy that deletes it, `inquiry` the remedy to investigate it or its controller.
+    `after_deletion` says what else the deletion leads to.
     """
 
     job: Ref
     clause: Phrase
     deletion: Remedy | None
     inquiry: Remedy | None = None
+    after_deletion: str = ""
+
+
+def deletion_of_all(stalled: Sequence[StalledJob]) -> Remedy | None:
+    """Return one remedy that deletes all `stalled` jobs; None if one of them should not be deleted."""
+    deletions = [each.deletion for each in stalled if each.deletion]
+    if not deletions or len(deletions) < len(stalled):
+        return None
+    effects = dict.fromkeys(f"; {each.after_deletion}" for each in stalled if each.after_deletion)
+    return Remedy(
+        kind=Fix.DELETE if any(each.kind == Fix.DELETE for each in deletions) else Fix.DELETE_OBJECT,
+        phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions), *effects),
+        edits=tuple(edit for each in deletions for edit in each.edits),
+        subjects=tuple(subject for each in deletions for subject in each.subjects),
+        commands=tuple(command for each in deletions for command in each.commands),
+        stops_no_work=all(each.stops_no_work for each in deletions),
+    )
 
 
 def diagnose_stalled_job(case: Case, ref: Ref) -> StalledJob | None:
@@ -135,10 +156,56 @@ def _diagnose_leftover_workload(case: Case, workload: Ref, clause: Phrase) -> St
     return StalledJob(case.ref, clause, _delete_workload_remedy(workload), inquiry)
 
 
+def dead_workload_of(case: Case) -> "DeadWorkload | None":
+    """Return the job's Workload if it keeps its quota after an eviction, or after its Pods have failed."""
+    if KUEUE_WORKLOAD.name not in case.state.read_objects:
+        return None
+    from ganger.why.case.kueue.dead_workloads import dead_workloads
+
+    dead = dead_workloads(case)
+    workload = unfinished_workload(case) if dead else None
+    return None if workload is None else dead.get(workload.key)
+
+
+def describe_dead_workload(case: Case, dead: "DeadWorkload") -> StalledJob:
+    """Return the StalledJob for the job of `case`, whose Workload is `dead`."""
+    limit = describe_job_time_limit(case)
+    until = f" until {limit}" if limit else ""
+    clause = (case.ref, f" keeps its quota{until}, although {dead.reason}")
+    stalled = _diagnose_leftover_workload(case, dead.ref, clause)
+    if not dead.is_evicted:
+        stalled = stalled._replace(inquiry=_ask_why_remedy(case.ref, "has failed"))
+    effect = _effect_of_workload_deletion(case, dead)
+    if stalled.deletion is None or effect is None:
+        return stalled._replace(deletion=None)
+    return stalled._replace(after_deletion=f"Kueue then {effect}")
+
+
+def _effect_of_workload_deletion(case: Case, dead: "DeadWorkload") -> str | None:
+    """Return what Kueue does once a dead Workload is deleted; None if that would harm, or would not last.
+
+    A deactivated job would start again, and a job with a prebuilt Workload would never get another.
+    Source: Kueue 0.19, handleJobWithNoWorkload and Pod.Stop.
+    """
+    job = dead.job
+    if not all(pod.terminal for pod in job.pods):
+        return None
+    owners = (case.get(KUEUE_WORKLOAD, dead.ref.name) or {})["metadata"].get("ownerReferences") or ()
+    if any(owner.get("kind") == POD.name for owner in owners):
+        return "deletes the ended Pods, with their logs"
+    if not (dead.is_evicted and dead.workload.active and job.parts and job.parts[0].manifest):
+        return None
+    metadata = job.parts[0].manifest["metadata"]
+    is_prebuilt = any(_PREBUILT in (metadata.get(field) or {}) for field in ("labels", "annotations"))
+    return None if is_prebuilt else "queues the evicted job again"
+
+
 def _diagnose_stall(case: Case) -> StalledJob | None:
     if case.state.observed is None:
         return None
     found = diagnose_ended_job_leftovers(case) or diagnose_orphan_workload(case)
+    if found is None and (dead := dead_workload_of(case)):
+        return describe_dead_workload(case, dead)
     if (found := found or _diagnose_ownerless_workload(case)) or enough_pods_run(case):
         return found
     is_partly_running = case.job.pods_need_each_other is None and _has_running_pods(case)
@@ -190,13 +257,7 @@ def _lasting_startup_fault(case: Case) -> Finding | None:
 def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
     why = Audience.for_tenant(ref.namespace).render(cause.summary)
-    inquiry = Remedy(
-        kind=Fix.REPAIR_OTHER_JOB,
-        phrase=("find out why ", ref, " cannot start, and have it corrected"),
-        subjects=(ref.subject,),
-        commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
-        is_exact_repair=True,
-    )
+    inquiry = _ask_why_remedy(ref, "cannot start")
     is_deadlock = cause.code in _DEADLOCKS and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _delete_job_remedy(case, does_no_work=is_deadlock)
@@ -205,12 +266,23 @@ def describe_unstartable_job(case: Case, cause: Finding) -> StalledJob:
     return StalledJob(ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry)
 
 
+def _ask_why_remedy(ref: Ref, trouble: str) -> Remedy:
+    return Remedy(
+        kind=Fix.REPAIR_OTHER_JOB,
+        phrase=("find out why ", ref, f" {trouble}, and have it corrected"),
+        subjects=(ref.subject,),
+        commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
+        is_exact_repair=True,
+    )
+
+
 def describe_job_time_limit(case: Case) -> str:
     """Name the timeout that will end an unstarted job (waitForPodsReady or its deadline); else empty."""
-    if (
-        is_workload_admitted(case)
-        and condition_of(stored_workload_manifest(case) or {}, "PodsReady").get("status") == "False"
-    ):
+    if (dead := dead_workload_of(case)) and dead.is_evicted:
+        return ""  # another eviction would change nothing
+    workload = case.get(KUEUE_WORKLOAD, dead.ref.name) if dead else stored_workload_manifest(case)
+    is_admitted = condition_of(workload or {}, "Admitted").get("status") == "True"
+    if is_admitted and condition_of(workload or {}, "PodsReady").get("status") == "False":
         return "the timeout of Kueue's waitForPodsReady"
     return "its deadline" if any(part.facts and part.facts.deadline for part in case.job.parts) else ""
 

@@ -7,9 +7,9 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Stage
 from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
+from ganger.why.case.failed_pods import has_pod_controller
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.common.program_logs import remedy_prefix_unless_stalled
@@ -63,8 +63,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
         missing = "the missing Pods"
     leaves = join_first_few((Ref.parse(each.subject),) for each in short.short_leaves)
     verb = by_count(len(short.short_leaves), "has", "have")
-    manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
-    if any(owning_job_of(each["metadata"]) for each in manifests):
+    if has_pod_controller(case, case.job):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
         step = f"{remedy_prefix_unless_stalled(case)}find out why its controllers do not create {missing}"
     else:

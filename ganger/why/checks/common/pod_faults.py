@@ -1,20 +1,16 @@
 """Checks that look at one Pod at a time. Equal faults of many Pods are one finding."""
 
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.remedy_kinds import RemedyKind
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
-
-LONGEST_REPLACEMENT_US: Final = 600 * SECOND
-"""The longest backoff of a healthy controller before it replaces a Pod."""
 
 
 class PodFault(NamedTuple):

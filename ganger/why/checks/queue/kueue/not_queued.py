@@ -23,7 +23,7 @@ from ganger.why.case.kueue.stored import (
 from ganger.why.checks.awaited.stalled_jobs import diagnose_orphan_workload
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import parsed_top_level_job
-from ganger.why.checks.started import runs_under_other_controller
+from ganger.why.checks.started import is_failed_group, runs_under_other_controller
 
 
 class FinishedOrRemoteWorkloadCheck(Check):
@@ -43,9 +43,11 @@ class FinishedOrRemoteWorkloadCheck(Check):
         if has_finished(workload):
             end = condition_of(workload, "Finished")
             when = f" at {end['lastTransitionTime']}" if "lastTransitionTime" in end else ""
+            # Kueue also says Succeeded of a failed group that is not retriable. Source: 0.19, Pod.Finished.
+            has_succeeded = end.get("reason") == "Succeeded" and not is_failed_group(case)
             yield Finding(
                 code=Code.QUEUE_FINISHED,
-                status=Effect.CLEARED if end.get("reason") == "Succeeded" else Effect.BLOCKS,
+                status=Effect.CLEARED if has_succeeded else Effect.BLOCKS,
                 topic=Topic.FINISHED,
                 summary=("it has ended",),
                 clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),

@@ -16,6 +16,7 @@ from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.quota.answers import BindingLimit, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
+from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.queue.kueue.more_quota import lacking_resources, request_of_workload
 
@@ -147,6 +148,8 @@ def _make_holder(
 
 
 def _describe_idle_workload(queued: QueuedWorkload, workload: KueueWorkload) -> str:
+    if dead := dead_workloads(queued.case).get(workload.key):
+        return "evicted" if dead.is_evicted else "failed"
     if workload.evicted:
         return "being evicted"
     if pending := [name for name, state in workload.checks.items() if state != "Ready"]:

@@ -8,8 +8,10 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.why.case.case import Case
+from ganger.why.case.kueue.dead_workloads import dead_workloads
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.awaited.stalled_jobs import deletion_of_all, describe_dead_workload
 from ganger.why.checks.check import Check
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy, switch_queue_remedies
@@ -69,6 +71,42 @@ class BehindOtherWorkloadCheck(Check):
             yield kueue_finding(queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies)
 
 
+class OverdueEvictionCheck(Check):
+    """Kueue evicted a Workload more than five minutes ago and none of its Pods runs, but it keeps its quota.
+
+    Kueue does not queue that job again, and a job that preempts it waits in vain.
+    See docs/reference/quota.md#a-job-that-keeps-quota-without-running.
+    """
+
+    codes = ("queue.evictionOverdue",)
+    tells_equal_jobs_apart = True
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (queued := queued_workload(case)) is None or (key := _awaited_overdue_eviction(queued)) is None:
+            return
+        dead = dead_workloads(case)[key]
+        stalled = describe_dead_workload(case.for_other_job(queued.job_of(key)), dead)
+        summary = "it needs the quota of an evicted job, which Kueue has not released"
+        clauses = [stalled.clause]
+        if key == queued.workload.key:
+            summary = f"{dead.reason}, but Kueue has not queued it again"
+            clauses = [(dead.ref, " keeps its quota, which Kueue should release once no Pod runs")]
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS,
+            summary=(summary,),
+            clauses=tuple(clauses),
+            said=queued.kueue_message,
+            remedies=tuple(filter(None, (stalled.inquiry, deletion_of_all([stalled])))),
+        )
+
+
+def _awaited_overdue_eviction(queued: QueuedWorkload) -> str | None:
+    """Return the key of the job's own Workload or of a victim, if its eviction is overdue."""
+    keys = (queued.workload.key, *(each.workload for each in queued.admission.victims))
+    return next((key for key in keys if key in queued.objects.overdue_evictions), None)
+
+
 class HasQuotaNotAdmittedCheck(Check):
     """Finds a job that has enough quota, but waits for admission checks, a preemption or Kueue's retry.
 
@@ -89,7 +127,7 @@ class HasQuotaNotAdmittedCheck(Check):
                 ]
                 clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
                 yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, clauses, status=Effect.WAITS)
-        elif queued.admission.outcome in ("admitted", "preempts"):
+        elif queued.admission.outcome in ("admitted", "preempts") and not _awaited_overdue_eviction(queued):
             yield _has_quota_finding(queued)
 
 
