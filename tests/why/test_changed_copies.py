@@ -156,11 +156,12 @@ def test_missing_child_group_is_not_invented(workload, remedy, is_tested):
 
 
 @pytest.mark.parametrize("cpu", [63, 64, 100])
-def test_new_kind_of_node_has_room_for_daemon_sets(cpu):
+@pytest.mark.parametrize(("owner", "api"), [("DaemonSet", "apps/v1"), ("Node", "v1")])
+def test_new_kind_of_node_has_room_for_daemon_sets(cpu, owner, api):
     spec = spec_of({"cpu": "2"}, nodeName="n1", restartPolicy="Always")
     daemon = owned(
         thing("Pod", "agent", spec=spec, status={"phase": "Running"}),
-        thing("DaemonSet", "agent", api="apps/v1"),
+        thing(owner, "agent", api=api),
     )
     answered = ask([node("n1"), daemon, *job("train", spec_of({"cpu": str(cpu)}), [None])])
     assert f"add a node with {cpu + 2} cpu, which leaves room for DaemonSets" in remedies_that_work(answered)

@@ -21,16 +21,13 @@ from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.node_selection import nodes_matching_any_term
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.policies import group_to_try_for
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.controllers.node_pools import POOL_LABEL
-from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.why.blame.undoing import changes_by_object, current_manifests, manifest_without
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.shortage.capacity import requests_of
-from ganger.why.counterfactuals.protected_pods import is_daemon_set
 
 _SURGE_US: Final = 3_600 * SECOND
 """How long before the deletion of a node its replacement may join, and how much younger it is at least."""
@@ -153,25 +150,16 @@ def with_room_for_daemon_sets(case: Case, change: Change) -> Change:
         return change
     manifest = deepcopy(change.manifest or {})
     node = node_facts(manifest)
-    daemons = case.cached(_daemon_set_pods_by_node)
-    if not daemons or node.name in daemons:
+    daemons = case.daemon_pods
+    if not daemons or any(pod.node == node.name for pod in daemons):
         return change
     others = map(case.state.nodes.facts, case.state.node_records)
     model = max(others, key=lambda other: len(other.labels.items() & node.labels.items()), default=node)
     taken = Counter[str]()
-    for pod in daemons.get(model.name, ()):
-        taken.update(requests_of(pod.spec.shape))
+    for pod in daemons:
+        if pod.node == model.name:
+            taken.update(requests_of(pod.spec.shape))
     for name in taken.keys() & node.allocatable.keys():
         left = max(int(node.allocatable[name]) - taken[name], 0)
         manifest["status"]["allocatable"][name] = to_quantity(name, left)
     return replace(change, manifest=manifest)
-
-
-def _daemon_set_pods_by_node(case: Case) -> dict[str | None, list[Pod]]:
-    pods = list(case.state.bound_pods())
-    manifests = case.manifests_at([pod.manifest for pod in pods])
-    by_node: dict[str | None, list[Pod]] = {}
-    for pod in pods:
-        if is_daemon_set(owning_job_of(manifests[pod.manifest]["metadata"])):
-            by_node.setdefault(pod.node, []).append(pod)
-    return by_node

@@ -17,6 +17,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import events_of_job
+from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.domain.workloads.jobs.job_view import JobView, root_group_of, view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
@@ -78,6 +79,13 @@ class Case:
     @property
     def makers(self) -> OwnerLookup:
         return OwnerLookup.for_cluster(self.cluster, self.manifests_at, self.forked_at)
+
+    @property
+    def daemon_pods(self) -> list[Pod]:
+        """The DaemonSet Pods and static Pods of all nodes."""
+        return self.cached_for_all_jobs(
+            lambda _: daemon_pods_among(self.state.bound_pods(), self.manifests_at), daemon_pods_among
+        )
 
     def job_of(self, record: Pod | Group) -> Ref:
         return top_level_job_of(self.cluster, self.state, record, self.makers)

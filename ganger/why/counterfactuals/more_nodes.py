@@ -21,9 +21,9 @@ from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.state.pod_ends import ends_by_itself
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
+from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.why.counterfactuals.node_labels import labels_selected_by
-from ganger.why.counterfactuals.protected_pods import is_daemon_set
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.trials import Prover
@@ -235,10 +235,10 @@ def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int
 
 
 def _daemon_set_requests(context: SearchContext, model: str) -> Counter[str]:
-    """Return what the DaemonSets take of the node `model`, and so of each new node like it."""
+    """Return what DaemonSets and static Pods take of the node `model`, and so of each new node like it."""
     pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(context.state, pod))
     taken = Counter[str]()
-    for pod in (each for each in pods if is_daemon_set(context.workload_of(each))):
+    for pod in daemon_pods_among(pods, context.manifests_at):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
     return taken
 

@@ -76,11 +76,6 @@ def _workload_kind(workload: str | None) -> str:
     return (workload or "").partition("/")[0].partition(".")[0]
 
 
-def is_daemon_set(workload: str | None) -> bool:
-    """Return True for a `workload` such as `DaemonSet/default/agent`."""
-    return _workload_kind(workload) == "DaemonSet"
-
-
 def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
     """Return True if `pod` has affinity to `other`, or an anti-affinity or spread rule selects both."""
     both, terms = (pod.spec.peer, other.spec.peer), pod.spec.peer.terms or PodTerms()

@@ -19,6 +19,7 @@ from ganger.domain.scheduling.gpu.followers import with_follower_placeholders
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
@@ -47,6 +48,7 @@ class SearchContext:
     state: State
     entity: Entity
     stored: Callable[[str, str], Manifest]
+    manifests_at: ManifestsAt
     workload_of: Callable[[Pod], str | None]
     job_of: Callable[[Pod], OtherJob]
     imposed: Collection[tuple[str, str]] = ()

@@ -184,7 +184,15 @@ def search_changes_on(
     with budget_interrupts_cel(budget):
         return find_helpful_changes(
             SearchContext(
-                state, entity, stored_manifest, workload_of, job_of, imposed, before_jobs_end, unhealthy_nodes
+                state,
+                entity,
+                stored_manifest,
+                trial.manifests_at,
+                workload_of,
+                job_of,
+                imposed,
+                before_jobs_end,
+                unhealthy_nodes,
             ),
             try_edits,
             budget,

@@ -98,8 +98,9 @@ def test_node_that_an_autoscaler_removed_is_not_missing(ask):
     assert blamed(ask(*POOL, drained, deleted(drained))) == []
 
 
-def test_deleted_node_would_carry_its_daemon_sets(ask):
-    daemons = [running_pod("DaemonSet", "agent", name, {"cpu": "2"}) for name in ("n0", "n1")]
+@pytest.mark.parametrize("owner", ["DaemonSet", "Node"])
+def test_deleted_node_would_carry_its_daemon_sets_and_static_pods(ask, owner):
+    daemons = [running_pod(owner, "agent", name, {"cpu": "2"}) for name in ("n0", "n1")]
     assert blamed(ask(*POOL, *daemons, deleted(node("n2")), pods=1, cpu=96)) == []
 
 

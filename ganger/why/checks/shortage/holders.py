@@ -1,6 +1,6 @@
 """Finds the jobs whose Pods take the room that a row of a shortage lacks."""
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection
 from functools import cached_property
 from itertools import compress, islice
 from typing import Final, NamedTuple
@@ -15,8 +15,6 @@ from ganger.domain.findings.shortage import Holder, Horizon, ShortageRow
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of
-from ganger.domain.workloads.jobs.owners import is_daemon_or_mirror_pod
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end, running_job_of
 from ganger.why.checks.awaited.quota_users import MAX_EXAMINED_JOBS
@@ -40,7 +38,7 @@ class Occupants(NamedTuple):
 
     @property
     def daemons(self) -> list[Pod]:
-        return self.case.cached_for_all_jobs(_daemon_pods)
+        return self.case.daemon_pods
 
     @property
     def awaited_nodes(self) -> set[str]:
@@ -182,16 +180,3 @@ def _pods_by_job(case: Case, capacity: NodeCapacity, row: ShortageRow) -> dict[R
         if any(request_of(pod.spec.shape, resource) for resource in row.requests):
             by_job.setdefault(running_job_of(case, pod), []).append(pod)
     return by_job
-
-
-def _daemon_pods(case: Case) -> list[Pod]:
-    """Return the Pods that belong to their nodes. Of Pods with equal labels, only one owner is read."""
-    alike: dict[Hashable, list[Pod]] = {}
-    for pod in case.state.bound_pods():
-        if pod.group is None:
-            alike.setdefault((pod.namespace, pod.labels or pod.name), []).append(pod)
-    candidates = [pods for pods in alike.values() if not controller_of(pods[0])]
-    manifests = case.manifests_at([pods[0].manifest for pods in candidates])
-    return [
-        pod for pods in candidates if is_daemon_or_mirror_pod(manifests[pods[0].manifest]) for pod in pods
-    ]
