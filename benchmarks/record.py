@@ -174,7 +174,11 @@ def recording(
     """A recorder that has just been started, for a cluster of `pods` in which `jobs` will run."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=True)))
+        # An older program refuses a store with today's tables.
+        subprocess.run(
+            [program, "--store", "log.db", "db", "upgrade"], cwd=folder, check=True, capture_output=True
+        )
+        store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=False)))
         server = stack.enter_context(BusyApiServer(pods, jobs, scheduler))
         Thread(target=server.serve_forever).start()
         for end in (server.shutdown, server.closed.set, server.busy.set):

@@ -90,11 +90,40 @@ def _creation_time(part: JobPart) -> int:
     return parse_time_or((part.manifest or {}).get("metadata", {}).get("creationTimestamp"), 0)
 
 
+class OwnPodNames:
+    """The names that a job's Pods can have, and the Pods of no other job in the State."""
+
+    def __init__(self, cluster: Cluster, state: State, job: JobView) -> None:
+        self._cluster = cluster
+        self._state = state
+        self._job = job
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._pod_names and not any(name in other for other in self._pod_names_of_similar_jobs)
+
+    @cached_property
+    def _pod_names(self) -> PodNames:
+        return PodNames(self._job)
+
+    @cached_property
+    def _pod_names_of_similar_jobs(self) -> list[PodNames]:
+        makers = OwnerLookup.for_cluster(self._cluster)
+        stem = self._job.ref.name[:NAME_PREFIX_LENGTH]
+        own = {part.ref for part in self._job.parts}
+        views = (
+            view_of(self._state, self._cluster.manifests_at, ref, makers)
+            for ref, node in ownership_index_for(self._state, makers, self._job.ref.namespace).jobs.items()
+            if node.parent is None and (ref.name.startswith(stem) or stem.startswith(ref.name))
+        )
+        return [PodNames(view) for view in views if own.isdisjoint(part.ref for part in view.parts)]
+
+
 class _StopReader:
     def __init__(self, cluster: Cluster, state: State, job: JobView) -> None:
         self._cluster = cluster
         self._state = state
         self._job = job
+        self._own_names = OwnPodNames(cluster, state, job)
         self._subject = log_subject_of_job(job.ref)
         self._is_dump = is_dump(cluster, state)
         self._stored: dict[int, StoredEvent] = {}
@@ -245,30 +274,11 @@ class _StopReader:
         for uid, run in unseen.items():
             if uid in followed.by_uid:  # Its Events were listed before it.
                 followed.by_uid[uid].signs += run.signs
-            elif has_missed_pods and run.signs[0].at > created and self._has_pod_named(run.name):
+            elif has_missed_pods and run.signs[0].at > created and run.name in self._own_names:
                 runs.append(_ended_by_signs(run))
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
             runs = [_ended_by_signs(run) for run in runs]
         return runs, job_signs
-
-    def _has_pod_named(self, name: str) -> bool:
-        return name in self._pod_names and not any(name in other for other in self._pod_names_of_similar_jobs)
-
-    @cached_property
-    def _pod_names(self) -> PodNames:
-        return PodNames(self._job)
-
-    @cached_property
-    def _pod_names_of_similar_jobs(self) -> list[PodNames]:
-        makers = OwnerLookup.for_cluster(self._cluster)
-        stem = self._job.ref.name[:NAME_PREFIX_LENGTH]
-        own = {part.ref for part in self._job.parts}
-        views = (
-            view_of(self._state, self._cluster.manifests_at, ref, makers)
-            for ref, node in ownership_index_for(self._state, makers, self._job.ref.namespace).jobs.items()
-            if node.parent is None and (ref.name.startswith(stem) or stem.startswith(ref.name))
-        )
-        return [PodNames(view) for view in views if own.isdisjoint(part.ref for part in view.parts)]
 
     def _mark_cordoned(self, runs: Iterable[PodRun]) -> None:
         for run in runs:

@@ -19,6 +19,7 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import is_listing_forbidden
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
+from ganger.why.case.scheduler_messages import SchedulerMessage, unmodelled_scheduler_message
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
 from ganger.why.checks.common.program_logs import component_for_stage, read_program_log_remedy
@@ -44,6 +45,8 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     """
     if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
         return [_with_warning_of_workload(case, findings[0]), *findings[1:]]
+    if message := case.cached(unmodelled_scheduler_message):
+        findings = _with_scheduler_message(findings, message)
     doubt = _main_unknown_finding(findings)
     if doubt is None or has_started(case, findings) is not False:
         return list(findings)
@@ -61,6 +64,38 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         if _fits_with_no_specific_doubt(case) or is_listing_forbidden(case.state, NODE):
             doubt = replace(doubt, repeats=(reported.code,))
     return [reported, doubt, *others]
+
+
+def _with_scheduler_message(findings: Sequence[Finding], message: SchedulerMessage) -> Sequence[Finding]:
+    """Make the message of an unmodelled scheduler the cause; if ganger knows a cause, only quote it."""
+    # A controller may create its other Pods only after these Pods run.
+    main = next(
+        (each for each in findings if (each.stage, each.status) != (Stage.CONTROLLER, Effect.WAITS)), None
+    )
+    if main is None or main.stage is not Stage.SCHEDULING:
+        return findings
+    said = message.said
+    lacks_cause = main.status is Effect.UNKNOWN or main.code == Code.SCHEDULING_NO_SCHEDULER
+    is_superseded = main.said is not None and (
+        main.said.since > said.last or main.said.message == said.message
+    )
+    if message.is_routine or is_superseded or not lacks_cause:
+        is_quotable = main.said is None and not message.is_of_earlier_pod
+        others = [each for each in findings if each is not main]
+        return [replace(main, said=said), *others] if is_quotable else findings
+    step = ""
+    if message.is_of_earlier_pod:
+        summary = f"its scheduler {said.by} reported {said.reason}, and has not placed its new Pods"
+        clause: Phrase = (
+            f"{said.by}, which ganger does not model, gave that warning to the earlier ",
+            message.pod,
+        )
+        step = "remove the cause that the message names, and submit it again"
+    else:
+        summary = f"its scheduler {said.by} has not placed it"
+        clause = (f"{said.by}, which ganger does not model, gives the reason in an Event of ", message.pod)
+    reported = replace(_reported_cause_finding(Stage.SCHEDULING, (summary,), clause, step), said=said)
+    return [reported, *(each for each in findings if each.topic is not Topic.NO_CAUSE)]
 
 
 def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:

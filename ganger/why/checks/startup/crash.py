@@ -5,6 +5,7 @@ from typing import Final
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Fix
+from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
@@ -38,15 +39,16 @@ class CrashAtStartCheck(StartupCheck):
         )
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
         quote = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
+        events = events_about(case.state, stuck.pod.namespace, stuck.pod.uid, with_notes=True)
         if ended.reason == kubelet.OOM_KILLED:
             why, remedy = (
                 "ran out of memory (OOMKilled)",
                 untested_remedy(Fix.FIX_TEMPLATE, f"raise the memory limit of {name}"),
             )
-        elif hook := kubelet.find_post_start_failure(case.kube_events_about(stuck.pod.uid)):
+        elif hook := kubelet.find_post_start_failure(events):
             why, quote = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy(Fix.FIX_TEMPLATE, "correct the postStart hook")
-        elif probe := kubelet.find_fatal_probe(case.kube_events_about(stuck.pod.uid), container.name, ended):
+        elif probe := kubelet.find_fatal_probe(events, container.name, ended):
             which, quote = probe
             why = f"was stopped by the kubelet, since its {which} probe failed"
             remedy = untested_remedy(

@@ -3,6 +3,7 @@
 import json
 from io import BytesIO
 
+import msgspec
 import pytest
 
 from ganger.domain.kube.kinds import EVENT
@@ -14,6 +15,7 @@ from ganger.domain.workloads.stops.merging import PodRun, merge_signs
 from ganger.domain.workloads.stops.signs import signs_in, signs_in_object
 from ganger.replay.exporting.redact import redact_log
 from ganger.sources.api_server.lists import Collection
+from ganger.sources.reading.audit_logs import open_audit_log
 from ganger.sources.reading.dump_writer import trim_for_dump
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
@@ -261,3 +263,27 @@ def test_messages_of_the_own_scheduler_are_kept_while_a_pod_waits(reporter, reas
     said = trim_for_dump(observation(event("Pod", reason, "text", reportingComponent=reporter)))
     events = watch(pod({}, nodeName=node, schedulerName="yunikorn"), said, now=now)
     assert any(isinstance(each.payload, ObjectObserved) for each in events) is is_kept
+
+
+@pytest.mark.parametrize(("kind", "reason", "message"), [row[:3] for row in STOPS])
+def test_an_audit_log_passes_on_a_normal_event_with_a_cause(kind, reason, message):
+    request = {
+        "kind": "Event",
+        "apiVersion": "audit.k8s.io/v1",
+        "level": "RequestResponse",
+        "stage": "ResponseComplete",
+        "verb": "create",
+        "auditID": "event",
+        "objectRef": {"resource": "events", "namespace": "ml", "name": "train", "apiVersion": "v1"},
+        "responseStatus": {"code": 201},
+        "responseObject": event(kind, reason, message),
+        "requestReceivedTimestamp": time(100),
+        "stageTimestamp": time(100),
+    }
+    creation = request | {
+        "auditID": "pod",
+        "objectRef": request["objectRef"] | {"resource": "pods"},
+        "responseObject": pod({}),
+    }
+    with open_audit_log([msgspec.json.encode(each) for each in (creation, request)], "log") as log:
+        assert [seen.kind for _, _, seen in log.observations] == ["Pod", "Event"]
