@@ -178,7 +178,7 @@ def recording(
         subprocess.run(
             [program, "--store", "log.db", "db", "upgrade"], cwd=folder, check=True, capture_output=True
         )
-        store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=False)))
+        store = stack.enter_context(closing(open_store(str(folder / "log.db"), create=False, read_only=True)))
         server = stack.enter_context(BusyApiServer(pods, jobs, scheduler))
         Thread(target=server.serve_forever).start()
         for end in (server.shutdown, server.closed.set, server.busy.set):

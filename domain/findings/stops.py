@@ -40,6 +40,8 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     detail: str = ""
     """What tells stops of one cause apart, such as `ephemeral-storage`, `startup` or `OOMKilled`."""
     container: str = ""
+    node: str = ""
+    """The Pod's node, if the sign names it."""
     named_pod: str = ""
     """The name of the Pod that a sign about a whole job gives as the first."""
     count: int = 1

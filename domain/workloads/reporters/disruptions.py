@@ -33,9 +33,10 @@ _CONDITION_CAUSES: Final = {
 """The cause, the program and the detail, by the reason of a DisruptionTarget."""
 
 _PREEMPTOR_UID: Final = re.compile(r"Preempted by \w+ (\S+) on node ")
+_PREEMPTED_NODE: Final = re.compile(r"Preempted by pod \S+ on node (\S+)")
 _LOW_RESOURCE: Final = re.compile(r"The node was low on resource: ([\w-]+)")
 _STORAGE_LIMIT: Final = re.compile(r"local ephemeral storage limit|ephemeral local storage|Usage of EmptyDir")
-_DESCHEDULED: Final = re.compile(r"pod evict\w+ from \S+ node by sigs\.k8s\.io/descheduler")
+_DESCHEDULED: Final = re.compile(r"pod evict\w+ from (\S+) node by sigs\.k8s\.io/descheduler")
 _KUEUE_UIDS: Final = re.compile(r"UID: ([^\s,)]+)")
 _KAI_VICTIM: Final = re.compile(r"Pod [^/\s]+/(\S+) was preempted")
 _FAILED_WORKER: Final = re.compile(r"Worker pod (\S+) failed")
@@ -129,7 +130,8 @@ def _parse_pod_event(said: Quoted) -> StopSign | None:
     match said.reason:
         case "Preempted":
             uids = tuple(_PREEMPTOR_UID.findall(message))
-            return replace(_sign(said, StopCause.PREEMPTED_BY_SCHEDULER), preemptor=uids)
+            node = next(iter(_PREEMPTED_NODE.findall(message)), "")
+            return replace(_sign(said, StopCause.PREEMPTED_BY_SCHEDULER), preemptor=uids, node=node)
         case "Evict":
             return _parse_gang_eviction(said)
         case "Evicted" if message.startswith("Evicted pod"):
@@ -149,8 +151,8 @@ def _parse_pod_event(said: Quoted) -> StopSign | None:
             return replace(_sign(said, cause, detail), by=by)
     if (kill := parse_probe_kill(said)) and not kill.is_sidecar:
         return replace(_sign(said, StopCause.PROBE_FAILED, kill.probe), container=kill.container)
-    if _DESCHEDULED.fullmatch(message):
-        return replace(_sign(said, StopCause.EVICTED, said.reason), by="descheduler")
+    if eviction := _DESCHEDULED.fullmatch(message):
+        return replace(_sign(said, StopCause.EVICTED, said.reason), by="descheduler", node=eviction[1])
     return None
 
 

@@ -19,7 +19,7 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import is_listing_forbidden
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
-from ganger.why.case.scheduler_messages import SchedulerMessage, unmodelled_scheduler_message
+from ganger.why.case.scheduler_messages import unmodelled_scheduler_message
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.warnings import current_warnings
 from ganger.why.checks.common.program_logs import component_for_stage, read_program_log_remedy
@@ -45,8 +45,6 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     """
     if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
         return [_with_warning_of_workload(case, findings[0]), *findings[1:]]
-    if message := case.cached(unmodelled_scheduler_message):
-        findings = _with_scheduler_message(findings, message)
     doubt = _main_unknown_finding(findings)
     if doubt is None or has_started(case, findings) is not False:
         return list(findings)
@@ -66,7 +64,7 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
     return [reported, doubt, *others]
 
 
-def _with_scheduler_message(findings: Sequence[Finding], message: SchedulerMessage) -> Sequence[Finding]:
+def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]:
     """Make the message of an unmodelled scheduler the cause; if ganger knows a cause, only quote it."""
     # A controller may create its other Pods only after these Pods run.
     main = next(
@@ -74,15 +72,17 @@ def _with_scheduler_message(findings: Sequence[Finding], message: SchedulerMessa
     )
     if main is None or main.stage is not Stage.SCHEDULING:
         return findings
+    if (message := unmodelled_scheduler_message(case)) is None:
+        return findings
     said = message.said
+    rest = findings[findings.index(main) :]
     lacks_cause = main.status is Effect.UNKNOWN or main.code == Code.SCHEDULING_NO_SCHEDULER
     is_superseded = main.said is not None and (
         main.said.since > said.last or main.said.message == said.message
     )
     if message.is_routine or is_superseded or not lacks_cause:
         is_quotable = main.said is None and not message.is_of_earlier_pod
-        others = [each for each in findings if each is not main]
-        return [replace(main, said=said), *others] if is_quotable else findings
+        return [replace(main, said=said), *rest[1:]] if is_quotable else findings
     step = ""
     if message.is_of_earlier_pod:
         summary = f"its scheduler {said.by} reported {said.reason}, and has not placed its new Pods"
@@ -95,7 +95,7 @@ def _with_scheduler_message(findings: Sequence[Finding], message: SchedulerMessa
         summary = f"its scheduler {said.by} has not placed it"
         clause = (f"{said.by}, which ganger does not model, gives the reason in an Event of ", message.pod)
     reported = replace(_reported_cause_finding(Stage.SCHEDULING, (summary,), clause, step), said=said)
-    return [reported, *(each for each in findings if each.topic is not Topic.NO_CAUSE)]
+    return [reported, *(each for each in rest if each.topic is not Topic.NO_CAUSE)]
 
 
 def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:

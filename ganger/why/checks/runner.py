@@ -26,6 +26,7 @@ from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.outdated_pods import with_outdated_pods_remedy
 from ganger.why.checks.queue.gang_queue_verdicts import passes_gang_queue_after_change
 from ganger.why.checks.registry import checks_of
+from ganger.why.checks.reported_cause import with_scheduler_message
 from ganger.why.checks.started import has_started, is_failed_group
 from ganger.worker.cluster import Cluster
 
@@ -68,7 +69,7 @@ def findings_of(case: Case) -> list[Finding]:
     # The check of the queue has settled what that of the nodes must leave open.
     if passes_gang_queue_after_change(case):
         findings = [each for each in findings if each.not_judged != (QUOTA,)]
-    return sort_headline_first([*findings, *unread])
+    return with_scheduler_message(case, sort_headline_first([*findings, *unread]))
 
 
 def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Finding]:

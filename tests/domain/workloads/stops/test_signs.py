@@ -21,7 +21,7 @@ from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
 from support.running.observed import added, observed
 
-METADATA = {"name": "train", "namespace": "ml", "uid": "train-uid"}
+METADATA = {"name": "train", "namespace": "ml", "uid": "train-uid", "resourceVersion": "1"}
 PROBE_KILL = "Container main failed startup probe, will be restarted"
 RAY_DELETION = "Deleted worker Pod ml/w; Pod status: Failed; Ray container terminated status: "
 RAY_EXIT = "&ContainerStateTerminated{ExitCode:137,Signal:0,Reason:OOMKilled,Message:hush,}"
@@ -78,7 +78,7 @@ def event(kind, reason, message, *, name="train", last=100, **fields):
     return {
         "apiVersion": "v1",
         "kind": "Event",
-        "metadata": {"name": name, "namespace": "ml", "uid": name},
+        "metadata": {**METADATA, "name": name, "uid": name},
         "involvedObject": {"apiVersion": version, "kind": kind, **METADATA, "uid": f"{name}-uid"},
         "type": "Normal",
         "reason": reason,
@@ -157,6 +157,14 @@ def test_a_redacted_log_has_the_same_causes(tmp_path):
         shared = Cluster.open(cluster.log.store, "shared", clock=cluster.clock)
         assert causes_in(cluster) == [row[3:] for row in STOPS] + [("nodeLost", "shutdown")] * 2
         assert causes_in(shared) == causes_in(cluster)
+
+
+@pytest.mark.parametrize(
+    ("preemptor", "node"), [("pod 1f on node a", "a"), ("podgroup 1f on node cluster", "")]
+)
+def test_a_preemption_names_the_preemptor_and_the_node(preemptor, node):
+    (sign,) = signs_of(watch(event("Pod", "Preempted", f"Preempted by {preemptor}")))
+    assert (sign.preemptor, sign.node) == (("1f",), node)
 
 
 def test_a_kill_is_kept_but_is_no_warning(tmp_path):
