@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from support.questions.creating import spec_of
-from support.stopped_jobs.cluster import name_of, seconds_of, timestamp, uid_of
+from support.stopped_jobs.cluster import name_of, timestamp, uid_of
 from support.stopped_jobs.disruptions import DISRUPTIONS
 
 KUEUE = "kueue.x-k8s.io/v1beta2"
@@ -62,9 +62,7 @@ class PlayedJob:
 
     def note_stop(self, cause, first_pods):
         nodes = {name_of(each): each["spec"]["nodeName"] for each in first_pods}
-        recovered = self.diary[-1].at + self.diary[-1].waited if self.diary else self.created
-        # A Pod from a rollout or from scaling has a later start.
-        started = max(recovered, *(seconds_of(each["status"]["startTime"]) for each in first_pods))
+        started = self.diary[-1].at + self.diary[-1].waited if self.diary else self.created
         entry = DiaryEntry(self.cluster.now, cause, nodes, ran_for=self.cluster.now - started)
         self.diary.append(entry)
         return entry
