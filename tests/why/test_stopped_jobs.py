@@ -8,13 +8,16 @@ from ganger.cli.agents.views import why_result_fields
 from ganger.domain.findings.stops import Stop, StopCause
 from ganger.why.answer.headline import headline_of
 from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node
+from support.commands.cli_world import Ganger
 from support.questions.asking import STOPPED_JOBS, answer, case_of, preempted_job, report
 
 TRAIN = "Job/nlp/train"
 
 
 @pytest.fixture
-def ask(ganger, tmp_path):
+def ask(tmp_path, capsys, monkeypatch):
+    ganger = Ganger(capsys, monkeypatch)
+
     def run(objects, *args):
         dump = tmp_path / "cluster.json"
         dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))

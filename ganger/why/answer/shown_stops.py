@@ -8,7 +8,7 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.describing.stop_words import cause_name, count_by_cause, describe_stop, how_often
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.phrase import Audience, Ref, join_first_few
 from ganger.domain.findings.shown import render_quote
 from ganger.domain.findings.stops import JobStops, Stop, StopCause
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -22,6 +22,7 @@ _CRASHES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED)
 _CAUSES_BY_CODE: Final[dict[str, tuple[StopCause, ...]]] = {
     Code.STARTUP_CRASHED: _CRASHES,
     Code.STARTUP_INIT_FAILED: _CRASHES,
+    Code.STARTUP_RUNTIME_FAILED: _CRASHES,
     Code.STARTUP_EVICTED: (StopCause.EVICTED_BY_KUBELET,),
     Code.STARTUP_NODE_GONE: (StopCause.NODE_LOST,),
     Code.STARTUP_NODE_NOT_READY: (StopCause.NODE_LOST,),
@@ -116,7 +117,7 @@ def render_stop_summary(concluded: StopConclusions, audience: Audience) -> StopS
         count=counts.total(),
         at_least=not concluded.known.is_complete,
         by_cause={cause.value: count for cause, count in counts.most_common()},
-        text=_describe_counts(concluded.known),
+        text=_describe_counts(concluded.known, audience),
         waits_after="" if last is None else audience.render(describe_stop(last)),
         is_last_told=concluded.is_last_told,
         suspect_node=concluded.suspect_node,
@@ -124,15 +125,27 @@ def render_stop_summary(concluded: StopConclusions, audience: Audience) -> StopS
     )
 
 
-def _describe_counts(known: JobStops) -> str:
-    """Return text like `at least 3 times (twice preempted by a queue, once evicted by a drain)`."""
+def _describe_counts(known: JobStops, audience: Audience) -> str:
+    """Return text like `at least 3 times (twice preempted by Job hot; once evicted by a drain)`."""
     counts = count_by_cause(known)
     total = how_often(counts.total())
     if not known.is_complete:
         total = f"at least {total}"
+    names = {cause: _name_cause(known, cause, audience) for cause in counts}
     if len(counts) > 1:
-        causes = (f"{how_often(count)} {cause_name(cause)}" for cause, count in counts.most_common())
-        return f"{total} ({', '.join(causes)})"
-    if not known.stops:
-        return f"{total} ({cause_name(next(iter(counts)))})"
+        causes = (f"{how_often(count)} {names[cause]}" for cause, count in counts.most_common())
+        return f"{total} ({'; '.join(causes)})"
+    is_last_typical = len({stop.preemptor for stop in known.stops}) == 1
+    if not is_last_typical:
+        (name,) = names.values()
+        return f"{total} ({name})"
     return total if counts.total() == 1 else f"{total}, for the same cause"
+
+
+def _name_cause(known: JobStops, cause: StopCause, audience: Audience) -> str:
+    """Return the words for a cause below the label `Stopped`, with the preemptors if all are known."""
+    preemptors = [stop.preemptor for stop in known.stops if stop.cause is cause and stop.preemptor]
+    if len(preemptors) < count_by_cause(known)[cause]:
+        return cause_name(cause).removeprefix("stopped ")
+    jobs = dict.fromkeys(audience.render((Ref.parse(each),)) for each in preemptors)
+    return audience.render(("preempted by ", *join_first_few((job,) for job in jobs)))

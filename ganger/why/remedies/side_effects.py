@@ -14,7 +14,6 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.history.stops import stops_of_job
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
@@ -125,10 +124,9 @@ def _have_preempted_the_job(case: Case, pods: Sequence[Pod]) -> bool:
 
 def _possible_preemptor_names(case: Case) -> set[str]:
     """Return all words that may name the job's preemptor: kube-scheduler and Kueue give a uid, KAI a key."""
-    cluster, state, ref = case.cluster, case.state, case.ref
-    if state.observed is None:
+    if case.state.observed is None:
         return set()
-    stops = stops_of_job(cluster, state, ref).stops
+    stops = (case.original or case).stops.stops
     words = (
         word.rstrip(".") for each in _preemption_messages(case) for word in re.findall(r"[\w./-]+", each)
     )

@@ -13,7 +13,11 @@ from support.paths import DATA
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters/autoscalers/cases.json.gz").read_bytes()))
 TOLD = {
     "below-minimum": ("stuck", "3 of 4 members exist", "lower the label min-available"),
-    "consolidation-evicts": ("idle", "karpenter evicted Pod train-6c884", "karpenter.sh/do-not-disrupt"),
+    "consolidation-evicts": (
+        "idle",
+        "evicted by karpenter to remove its node",
+        "karpenter.sh/do-not-disrupt",
+    ),
     "kueue-waits-at-zero": ("waiting", "ClusterQueue ml has 24 free", "wait for the end of Job first"),
     "leader": ("stuck", "it sees only the leaders", "create all its Pods at once"),
     "limit-behind-a-job": ("waiting", "the limits of NodePool gpu", "wait for the end of Job first"),

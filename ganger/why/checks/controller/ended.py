@@ -14,6 +14,7 @@ from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters import kubelet
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.history.history import newest_event_of
@@ -186,7 +187,14 @@ def stop_that_failed_job(case: Case) -> Stop | None:
     recent = [stop for stop in case.stops.stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
     if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
         recent = recent[-1:] if _counts_evictions(part) else []
-    return next((stop for stop in reversed(recent) if stop.cause not in _OWN_FAILURES), None)
+    last = next((stop for stop in reversed(recent) if stop.cause not in _OWN_FAILURES), None)
+    return None if last is None or _is_reported_at_startup(case, last) else last
+
+
+def _is_reported_at_startup(case: Case, stop: Stop) -> bool:
+    """Return True if the kubelet's eviction has a finding of its own, since the Pod is still there."""
+    pods = (pod for pod in case.job.pods if pod.uid == stop.pod_uid and pod.deletion is None)
+    return any((stored_trouble_status(case.state, pod) or {}).get("reason") == "Evicted" for pod in pods)
 
 
 def _counts_evictions(part: JobPart) -> bool:

@@ -151,6 +151,9 @@ def _without_known_cause(case: Case, finding: Finding) -> Finding:
     longest = format_duration(LONGEST_JOB_BACKOFF_US)
     backoff = (f"if Pods were preempted or deleted, job-controller waits up to {longest} to replace them",)
     later = (replace(each, phrase=(f"after {longest}, ", *each.phrase)) for each in finding.remedies)
+    if any(case.now - stop.at <= LONGEST_JOB_BACKOFF_US for stop in case.stops.stops):
+        clauses = finding.clauses
+        backoff = (f"job-controller waits up to {longest} to replace Pods that were stopped",)
     return replace(finding, clauses=(*clauses, backoff), remedies=tuple(later), is_unmodelled=True)
 
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref, join_first_few
@@ -49,7 +50,7 @@ class RuntimeFailureCheck(StartupCheck):
       devices. Or a hook fails.
     """
 
-    codes = ("startup.sandboxFailed", "startup.runtimeFailed")
+    codes = ("startup.sandboxFailed", Code.STARTUP_RUNTIME_FAILED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if container := next((each for each in stuck.container_reports if each.has_start_error), None):
