@@ -7,7 +7,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -220,13 +220,22 @@ class _StopReader:
         runs, job_signs = self._collect_signs(events, objects, own, created)
         self._mark_cordoned(runs)
         merged = merge_signs(
-            runs, job_signs, is_complete=self._is_complete(created), find_preemptor=self._find_preemptor
+            runs,
+            job_signs,
+            is_complete=self._is_complete(created),
+            has_one_pod=self._has_one_pod(),
+            find_preemptor=self._find_preemptor,
         )
         facts = self._job.parts[0].facts if self._job.parts else None
         succeeded = facts.succeeded.since if facts and facts.succeeded else 0
         return replace(
             merged, stops=tuple(each for each in merged.stops if not 0 < succeeded <= each.at - SECOND)
         )
+
+    def _has_one_pod(self) -> bool:
+        """Whether the job is a Job with a single completion. Other jobs may have been larger."""
+        manifest = self._job.parts[0].manifest if self._job.parts else None
+        return manifest is not None and manifest.get("spec", {}).get("completions") == 1
 
     def _own_uids(self, objects: Mapping[str, _LoggedObject]) -> set[str]:
         """Return the uids of the job and of all objects that it has had."""
@@ -281,13 +290,21 @@ class _StopReader:
         return runs, job_signs
 
     def _mark_cordoned(self, runs: Iterable[PodRun]) -> None:
+        log = self._cluster.log
+        position_at = cache(log.position_at)
+        questions: list[tuple[int, PodRun]] = []
         for run in runs:
             eviction = next((sign for sign in run.signs if sign.cause is StopCause.EVICTED), None)
             if eviction and run.node:
                 # Nodes have their own watch, and a list may have them after the Pods.
-                soon = self._cluster.log.position_at(self._stored[eviction.position].at + SECOND // 10)
-                positions = (eviction.position, min(soon, self._state.position))
-                run.was_cordoned = any(_was_cordoned(self._cluster.log, run.node, each) for each in positions)
+                soon = position_at(self._stored[eviction.position].at + SECOND // 10)
+                questions += [(eviction.position, run), (min(soon, self._state.position), run)]
+        # Going backwards reads each node's history only once.
+        versions: dict[str, _NodeVersion] = {}
+        for position, run in sorted(questions, key=lambda question: -question[0]):
+            if run.node not in versions or versions[run.node].position > position:
+                versions[run.node] = _node_version_at(log, run.node, position)
+            run.was_cordoned |= versions[run.node].is_cordoned
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
@@ -374,10 +391,16 @@ def _ended_by_signs(run: PodRun) -> PodRun:
     return run
 
 
-def _was_cordoned(log: EventLog, node: str, position: int) -> bool:
+class _NodeVersion(NamedTuple):
+    position: int = 0
+    is_cordoned: bool = False
+
+
+def _node_version_at(log: EventLog, node: str, position: int) -> _NodeVersion:
     for stored in log.history(f"Node/{node}", until=position, newest_first=True):
         if stored.type in ("NodeAdded", "NodeUpdated"):
             change = EVENT_READER.decode_event(stored.type, stored.line).payload
             if isinstance(change, ev.Added | ev.Updated) and change.object is not msgspec.UNSET:
-                return bool(msgspec.json.decode(change.object).get("spec", {}).get("unschedulable"))
-    return False
+                spec = msgspec.json.decode(change.object).get("spec", {})
+                return _NodeVersion(stored.position, bool(spec.get("unschedulable")))
+    return _NodeVersion()

@@ -169,12 +169,14 @@ def merge_signs(
     job_signs: Iterable[StopSign] = (),
     *,
     is_complete: bool = False,
+    has_one_pod: bool = False,
     find_preemptor: Callable[[StopSign], str | None] = _first_subject,
 ) -> JobStops:
     """Return the stops of a job. `job_signs` are those of its own objects, Workloads and groups.
 
     Signs may repeat, and have any order. `is_complete` says that `runs` has each Pod that ever had a node;
-    then a sign about the whole job counts only if the job had such a Pod at that time.
+    then a sign about the whole job counts only if the job had such a Pod at that time. `has_one_pod`
+    says that its Pods ran in turn, which a dump does not show for deleted Pods.
     """
     runs = list(runs)
     job_signs = sorted(job_signs, key=lambda sign: sign.at)
@@ -185,7 +187,7 @@ def merge_signs(
     incidents.extend(
         each for each in _incidents_of_job(job_signs, runs) if not is_complete or _has_hit_pods(each, index)
     )
-    groups = _group_incidents(sorted(incidents, key=_incident_order), index)
+    groups = _group_incidents(sorted(incidents, key=_incident_order), index, has_one_pod=has_one_pod)
     stops = tuple(_stops_of_groups(groups, index, find_preemptor))
     if undated := _undated_failures(incidents):
         # Each of these may have begun a new run.
@@ -288,18 +290,30 @@ def _incident_order(incident: _Incident) -> tuple[int, bool, tuple[str, ...]]:
     return incident.at, incident.sign.cause in FAILURES, incident.source
 
 
-def _group_incidents(incidents: Iterable[_Incident], index: _RunIndex) -> list[list[_Incident]]:
+def _group_incidents(
+    incidents: Iterable[_Incident], index: _RunIndex, *, has_one_pod: bool
+) -> list[list[_Incident]]:
     groups: list[list[_Incident]] = []
     seen: dict[tuple[str, ...], StopSign] = {}
     for incident in incidents:
         earlier = seen.get(incident.source)
         is_repeat = earlier is not None and (incident.run is not None or incident.sign.count > earlier.count)
+        if has_one_pod and groups:
+            is_repeat |= _is_of_later_pod(incident, groups[-1][0])
         if not groups or is_repeat or not _is_part_of_stop(incident, groups[-1][0], index):
             groups.append([])
             seen.clear()
         groups[-1].append(incident)
         seen[incident.source] = incident.sign
     return groups
+
+
+def _is_of_later_pod(incident: _Incident, first: _Incident) -> bool:
+    if incident.run is None or first.run is None or incident.run.bound is not None:
+        return False
+    if incident.sign.preemptor and first.sign.preemptor:
+        return incident.sign.preemptor != first.sign.preemptor
+    return incident.run.name != first.run.name and incident.at - first.at > _SAME_MOMENT_US
 
 
 def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) -> bool:
@@ -310,7 +324,7 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) ->
         return False
     has_restarted = index.has_binding(first.at, incident.at - 1)
     if cause in FAILURES:
-        if delay <= _SAME_STOP_US or incident.run is None:
+        if delay <= _SAME_STOP_US or incident.run is None or incident.run.bound is None:
             return delay <= _SAME_STOP_US
         is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
         return delay <= _SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
