@@ -104,7 +104,8 @@ def _add_causes_and_remedies(
     if answer.job is None and not in_doubt:
         _add_scheduler_message(page, answer)
     counts = "Pods", format_pod_counts(answer)
-    if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
+    needs_no_nodes = answer.placed or answer.is_failed_group
+    if answer.job is None and answer.quorum is not None and not (is_whole or needs_no_nodes):
         counts = _member_counts_label_and_text(answer.quorum)
     has_tree = in_doubt and not is_whole and answer.tree is not None and not answer.placed
     add_causes(page, answer, ("", "") if has_tree and answer.job is None else counts, budget)

@@ -176,7 +176,7 @@ def _describe_object_state(answer: Brief) -> str:
     state = f"is {answer.verdict.value}"
     if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"
-    if answer.placed and any(each.code == Code.CONTROLLER_PODS_FAILED for each in answer.findings):
+    if any(each.code == Code.CONTROLLER_PODS_FAILED for each in answer.findings):
         return "does not run"
     is_on_node = any(each.stage is Stage.STARTUP or each.topic is Topic.NO_CAUSE for each in answer.findings)
     if not answer.placed or answer.started or not is_on_node:

@@ -231,7 +231,7 @@ def test_failed_group_that_kueue_calls_succeeded_is_no_success(run_on):
     named(objects, "align")["status"]["conditions"].append(finished)
     code, out = run_on(objects, "why", "workload/align", "-n", "ml")
     assert code == 1
-    assert "its 3 Pods have failed" in out
+    assert out.startswith("Workload ml/align does not run: its 3 Pods have failed")
 
 
 def group_of(system, phases, *, has_job):
@@ -286,3 +286,8 @@ def test_simulated_group_whose_pods_failed_is_a_failed_group(sqlite_store):
     told = live.why("PodGroup/default/g")
     assert told.is_failed_group
     assert told.findings[0].summary == "its 2 Pods have failed"
+
+
+def test_failed_group_that_was_evicted_is_not_called_partly_scheduled(run_on):
+    _, out = run_on(report(FAILED), "why", "workload/align", "-n", "ml")
+    assert out.startswith("Workload ml/align does not run: its 3 Pods have failed Because")

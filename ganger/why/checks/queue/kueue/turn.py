@@ -89,8 +89,8 @@ class OverdueEvictionCheck(Check):
         summary = "it needs the quota of an evicted job, which Kueue has not released"
         clauses = [stalled.clause]
         if key == queued.workload.key:
-            summary = f"{dead.reason}, but Kueue has not queued it again"
-            clauses = [(dead.ref, " keeps its quota, which Kueue should release once no Pod runs")]
+            summary = "Kueue has not put it back into its queue"
+            clauses = [(dead.ref, f" keeps its quota, although {dead.reason} and no Pod runs")]
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
