@@ -1,9 +1,9 @@
 """The periods in which a job waited and ran, and the sentence about them that opens its story.
 
-A gang runs while it has Pods on nodes. Another job runs only while none of its Pods is pending, as in a
-report. Neither runs while containers cannot start. It waits if it does not run while it has pending Pods,
-has no Pods yet, or is in a wait of its story. A Pod whose node is chosen is pending until it is bound.
-All times are those of the log.
+A job runs while the Pods that it needs are on nodes or have succeeded, by the rule of `job_state_of`. A gang
+needs its minimum. Another job needs all its Pods, including those whose creation is refused. Neither runs
+while containers cannot start. A job waits if it does not run while it has pending Pods, has no Pods yet, or
+is in a wait of its story. A Pod whose node is chosen is pending until it is bound. All times are the log's.
 """
 
 from collections import Counter
@@ -12,6 +12,7 @@ from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Stage
+from ganger.domain.job_life import JobState, job_state_of
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND
 from ganger.history.lives import ObjectLife
@@ -19,6 +20,10 @@ from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
 from ganger.why.story.steps import StoryStep, final_event
 
 _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
+_NOT_CREATED: Final = "not created"
+_WAIT_COUNTERS: Final = {Stage.STARTUP: _CANNOT_START, Stage.CREATION: _NOT_CREATED}
+_NOTABLE_US: Final = 60 * SECOND
+"""The summary mentions so long a time with only some Pods on nodes, however long the job ran."""
 _SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""
 
@@ -50,11 +55,14 @@ def periods_of(
         for _, name, step in changes:
             levels[name] += step
         has_nodes = levels[ON_NODE] > 0
-        is_partly_placed = has_nodes and levels[PENDING] > 0
-        is_running = has_nodes and not levels[_CANNOT_START] and (is_gang or not is_partly_placed)
-        is_short = has_nodes and levels[ON_NODE] + levels[SUCCEEDED] < levels[_MINIMUM]
-        is_waiting = not is_running and any(levels[each] for each in (PENDING, _HELD_BACK, _CANNOT_START))
-        yield Period(at, following, is_running, is_waiting, has_nodes, is_partly_placed or is_short)
+        placed = levels[ON_NODE] + levels[SUCCEEDED]
+        missing = levels[PENDING] + levels[_NOT_CREATED]
+        needs = levels[_MINIMUM] if is_gang else placed + missing
+        state = job_state_of(needs, placed, 0 if levels[_CANNOT_START] else placed)
+        is_running = has_nodes and state is JobState.RUNNING
+        is_waiting = not is_running and any((missing, levels[_HELD_BACK], levels[_CANNOT_START]))
+        is_partial = has_nodes and (missing > 0 or placed < needs)
+        yield Period(at, following, is_running, is_waiting, has_nodes, is_partial)
     if end is not None:
         yield Period(until, until)
 
@@ -78,7 +86,7 @@ def summarize_periods(life: ObjectLife, runs: Sequence[EventRun], periods: Seque
     text = _describe_wait_and_run(
         waited, ran, starts, is_running=last.runs, is_waiting=last.waits, is_seen_late=late >= _SEEN_LATE_US
     )
-    if partly >= max(SECOND, (waited + ran) // 10):
+    if partly >= max(SECOND, min((waited + ran) // 10, _NOTABLE_US)):
         text += f"; for {format_two_units(partly)}, only some of its Pods had nodes"
     if late >= _SEEN_LATE_US:
         return f"{text}; the log lacks its first {format_two_units(late)}"
@@ -132,9 +140,7 @@ def _counter_deltas_over_time(
     for each in (one for step in steps for one in (step, *step.repeats)):
         periods = [(one.since.at, one.end, _HELD_BACK) for one in each.unrefused]
         if each.stage is not None:
-            periods.append(
-                (each.first_event.at, each.end, _CANNOT_START if each.stage is Stage.STARTUP else _HELD_BACK)
-            )
+            periods.append((each.first_event.at, each.end, _WAIT_COUNTERS.get(each.stage, _HELD_BACK)))
         for since, end, name in periods:
             yield since, name, 1
             if end is not None:
