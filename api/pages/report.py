@@ -293,6 +293,8 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
         each: _Column(f"in {each}", partial(_mean_seconds_in_wait_phase, each), format_seconds)
         for each in _WAIT_PARTS
     },
+    "stops": _Column("stops", attrgetter("stops")),
+    "afterStops": _Column("after stops", lambda group: 3_600 * group.wait_after_stops_hours, format_seconds),
 }
 """The table's columns, by their value of `sort`."""
 
@@ -316,6 +318,8 @@ def report_table_values(
     """Return the template values of the sorted, paginated table. Raises BadRequest."""
     groups: Sequence[ReportGroup] = report.groups
     left_out = () if by == "model" else ("allocatable", *(_AGGREGATE_COLUMNS if by == "job" else ()))
+    if not report.total.stops:
+        left_out = (*left_out, "stops", "afterStops")
     columns = {name: each for name, each in _COLUMNS.items() if name not in left_out}
     sort = sort or ("name" if by == "size" else "gpuHours")
     column, is_reversed = sort.removeprefix("-"), sort.startswith("-")

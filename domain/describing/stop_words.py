@@ -98,5 +98,16 @@ def count_by_cause(stops: JobStops) -> Counter[StopCause]:
     return counts
 
 
+def describe_causes(counts: Counter[StopCause], *, at_least: bool = False) -> str:
+    """Return words that follow "it was", such as `evicted by a drain twice`. `counts` is not empty."""
+    total = how_often(counts.total())
+    if at_least:
+        total = f"at least {total}"
+    if len(counts) == 1:
+        return f"{cause_name(next(iter(counts)))} {total}"
+    causes = (f"{how_often(count)} {cause_name(cause)}" for cause, count in counts.most_common())
+    return f"stopped {total} ({', '.join(causes)})"
+
+
 def how_often(count: int) -> str:
     return {1: "once", 2: "twice"}.get(count, f"{count} times")

@@ -1,7 +1,11 @@
 """A report in a few sentences, and its figures as people read them."""
 
+from collections import Counter
+
 from msgspec.structs import astuple
 
+from ganger.domain.describing.stop_words import describe_causes
+from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.report.totals import GpuHours, Report, ReportGroup
@@ -13,7 +17,12 @@ def summary_sentences(report: Report) -> list[str]:
     if not report.knows_free_gpus:
         had = f"{format_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
         used = f"From {report.since} to {report.until}, the jobs that were read had {had}."
-        return [used, *_describe_waits(total), "ganger cannot tell how many of the cluster's GPUs were idle."]
+        return [
+            used,
+            *_describe_waits(total),
+            *_describe_stops(total),
+            "ganger cannot tell how many of the cluster's GPUs were idle.",
+        ]
     share = f" ({format_percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
     used = (
         f"From {report.since} to {report.until}, jobs had {format_hours(hours.allocated)} "
@@ -22,6 +31,7 @@ def summary_sentences(report: Report) -> list[str]:
     return [
         used,
         *_describe_waits(total),
+        *_describe_stops(total),
         _describe_wasted_gpu_hours(hours),
         *_describe_unavailable_gpu_hours(hours),
     ]
@@ -56,6 +66,16 @@ def _describe_waits(total: ReportGroup) -> list[str]:
         f"{created}; the mean wait was {mean}, and the longest {longest}.",
         f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
     ]
+
+
+def _describe_stops(total: ReportGroup) -> list[str]:
+    if not total.stops:
+        return []
+    counts = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
+    sentences = [f"Jobs were {describe_causes(counts)}."]
+    if (seconds := total.wait_after_stops_hours * 3600) >= 1:
+        sentences.append(f"After stops, they waited {format_seconds(seconds)} in all to run again.")
+    return sentences
 
 
 def _describe_wasted_gpu_hours(hours: GpuHours) -> str:

@@ -15,7 +15,7 @@ from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
 from ganger.history.history import HistoryEntry
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import CapacityPlan, GoalRecordedWaits
-from ganger.report.totals import GROUPINGS, report_columns
+from ganger.report.totals import CAUSE_COLUMNS, GROUPINGS, report_columns
 from ganger.store.retention.sizes import StoreSize
 from support.manual.markdown import REFERENCE, table, with_generated
 from support.manual.schema_tables import description, field_table, link, names_in, type_of, with_parts
@@ -99,7 +99,9 @@ def csv_table(schemas):
     rows = []
     for column in dict.fromkeys(column for by in GROUPINGS for column in report_columns(by)):
         field = schemas["ReportGroup"]["properties"].get(to_camel(column))
-        if field is None:
+        if column in CAUSE_COLUMNS:
+            field = {"type": "integer", "description": f"The stops with the cause `{CAUSE_COLUMNS[column]}`."}
+        elif field is None:
             _, figure, unit = column.split("_")
             field = schemas["WaitHours" if unit == "hours" else "WaitFigures"]["properties"][figure]
         rows.append([f"`{column}`", type_of(field), field["description"]])

@@ -88,6 +88,9 @@ def command(
     creation of a job to its first start, and has three parts: IN QUEUE until the job is admitted or resumed,
     SCHEDULING until its Pods have nodes, and STARTUP until they run. GPU-HOURS are what bound Pods requested
     in the window, also for older jobs. A GPU is a card: a slice or a fraction counts with its share.
+
+    If jobs were preempted, evicted or restarted, STOPS says how often, and AFTER STOPS how long they then
+    waited to run again, in all.
     """
     only = namespace if options.is_option_given("namespace") else None  # not that of the kubeconfig's context
     with open_question_backend(

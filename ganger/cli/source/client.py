@@ -278,7 +278,7 @@ class Client:
             page = self.request("GET", path, StoryPage, parameters)
             items += page.items
             if page.next is None or len(items) == limit:
-                return StoryPage(summary=page.summary, items=tuple(items), next=page.next)
+                return msgspec.structs.replace(page, items=tuple(items))
             parameters[cursor] = str(page.next)
 
     def rejections(self, query: Query, *, newest_first: bool, limit: int | None) -> RejectionPage:

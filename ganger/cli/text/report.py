@@ -18,6 +18,7 @@ from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_ke
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PHASE_COLUMNS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
+_STOP_COLUMNS: Final = ("STOPS", "AFTER STOPS")
 _GROUP_COLUMNS: Final = ("JOBS", "NOT STARTED", "PREEMPTIONS", "GPU-HOURS", *_WAIT_COLUMNS, *_PHASE_COLUMNS)
 _JOB_COLUMNS: Final = (
     "NAMESPACE",
@@ -34,34 +35,56 @@ _GROUP_DROP_ORDER: Final = (
     "MEDIAN",
     *_PHASE_COLUMNS[::-1],
     "PREEMPTIONS",
+    "AFTER STOPS",
     "MAX",
+    "STOPS",
     "P95",
     "NOT STARTED",
     "JOBS",
 )
-_JOB_DROP_ORDER: Final = (*_PHASE_COLUMNS[::-1], "PREEMPTIONS", "CREATED", "QUEUE", "GPUS", "STATE")
+_JOB_DROP_ORDER: Final = (
+    *_PHASE_COLUMNS[::-1],
+    "PREEMPTIONS",
+    "AFTER STOPS",
+    "CREATED",
+    "STOPS",
+    "QUEUE",
+    "GPUS",
+    "STATE",
+)
 
 
 def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
     """Format a report as a table of its groups, with the summary below it."""
     page = TextLines(screen)
-    if report.groups and by == "job":
-        add_listing_table(
-            page,
-            (*_JOB_COLUMNS, *_PHASE_COLUMNS),
-            style_rows(map(_job_row, report.groups)),
-            spare=_JOB_DROP_ORDER,
-        )
-    elif report.groups:
-        name = "GPUS PER JOB" if by == "size" else (grouping_label_key(by) or by).upper()
-        header = name, *_GROUP_COLUMNS, *(("ALLOCATABLE",) if by == "model" else ())
-        add_listing_table(
-            page, header, style_rows(map(_group_row, (*report.groups, report.total))), spare=_GROUP_DROP_ORDER
-        )
+    if report.groups:
+        _add_table(page, report, by)
     page.add_blank_line()
     for sentence in summary_sentences(report):
         page.add_line(sentence, hang=4)
     return page.text()
+
+
+def _add_table(page: TextLines, report: Report, by: GroupBy) -> None:
+    if by == "job":
+        groups = report.groups
+        header = [*_JOB_COLUMNS, *_PHASE_COLUMNS]
+        rows = list(map(_job_row, groups))
+    else:
+        groups = (*report.groups, report.total)
+        name = "GPUS PER JOB" if by == "size" else (grouping_label_key(by) or by).upper()
+        header = [name, *_GROUP_COLUMNS, *(("ALLOCATABLE",) if by == "model" else ())]
+        rows = list(map(_group_row, groups))
+    if report.total.stops:
+        header += _STOP_COLUMNS
+        rows = [(*row, *_stop_cells(group)) for row, group in zip(rows, groups, strict=True)]
+    drop_order = _JOB_DROP_ORDER if by == "job" else _GROUP_DROP_ORDER
+    add_listing_table(page, header, style_rows(rows), spare=[each for each in drop_order if each in header])
+
+
+def _stop_cells(group: ReportGroup) -> tuple[str, str]:
+    count = str(group.stops) if group.jobs else "-"
+    return count, format_seconds(group.wait_after_stops_hours * 3600) if group.stops else "-"
 
 
 def _group_row(group: ReportGroup) -> Sequence[str]:

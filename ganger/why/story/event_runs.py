@@ -202,7 +202,7 @@ class EventRun:
         if self.is_of_others:
             return self.first.type
         if self.lifecycle_change is not None and self.lifecycle_change is not LifecycleChange.ENDED:
-            return self.first.type, self.lifecycle_change
+            return self.first.type, self.lifecycle_change, self.refusal_reason
         if self.change is None and not self.is_blocking_event:
             return (
                 self.first.type,

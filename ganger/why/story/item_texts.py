@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
-from ganger.domain.kube.wording import count_noun, first_few
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
@@ -24,6 +24,7 @@ from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.steps import ADMITTED, CHOSEN, GREW, STARTED, StoryStep, UnrefusedWait, key_of_cause
+from ganger.why.story.stop_rows import stop_lines
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""
@@ -47,6 +48,8 @@ def build_story_item(
         shown.is_blocking_event and shown.lifecycle_change is not LifecycleChange.EVICTED and not step.is_late
     )
     findings, details = past.findings_of_step(step) if has_findings else None, ""
+    time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
+    stops = stop_lines(past.stops_of_step(step, life), time, audience)
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
         are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
@@ -58,16 +61,16 @@ def build_story_item(
         if cause is not None and cause.summary and (step.attempt_count or len(words) > _LONGEST_QUOTE):
             words = ": ".join(filter(None, (shown.refusal_reason, audience.render(cause.summary))))
         waited, *facts = _wait_lines(times, words, rivals, past, audience)
-        lines = [waited, *_blame_lines(past.blame_of_step(step, life), audience), *facts]
+        lines = [waited, *stops, *_blame_lines(past.blame_of_step(step, life), audience), *facts]
     else:
-        lines = [words + _repetition_clause(shown, runs, len(times), audience)]
+        lines = [words + _repetition_clause(shown, runs, len(times)), *stops]
         if unrefused := [wait for each in times for wait in each.unrefused]:
             clauses, main = _describe_waits_without_refusal(unrefused, past, audience)
             lines, findings = [*lines, *clauses], findings or main
             lines += _blame_lines(past.blame_of_step(step, life), audience)
     return StoryItem(
         position=step.first_event.position,
-        time=rfc3339_micro((past.is_snapshot and _creation_time(step)) or step.first_event.at),
+        time=rfc3339_micro(time),
         type=shown.first.type,
         count=sum(len(run.payloads) for run in runs),
         text=_join_clauses(lines[0], lines[1:]),
@@ -146,7 +149,7 @@ def _describe_waits_without_refusal(
     )[1]
 
 
-def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audience: Audience) -> str:
+def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int) -> str:
     """Return a suffix on how often or how long events repeated, such as ` (in 3 rounds over 2m5s)`."""
     length = merged.last.at - merged.first.at
     if merged.is_described_by_count and len(set(merged.objects)) > 1:
@@ -156,9 +159,7 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audi
     times = max(Counter(each for run in runs for each in set(run.objects)).values())
     if times == 1:
         return ""
-    by = dict.fromkeys(audience.render((job,)) for run in runs[1:] for job in run.preemptors)
-    again = f"{count_noun(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)}"
-    return f" ({again}{f', by {first_few(list(by))}' if by else ''})"
+    return f" ({count_noun(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)})"
 
 
 def _wait_lines(

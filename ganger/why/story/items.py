@@ -4,6 +4,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.domain.findings.shown import ShownFinding
+from ganger.why.answer.explanation import ShownStop
 
 
 class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,3 +45,5 @@ class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     """The items, the oldest first unless the request asks for another order."""
     next: int | None
     """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
+    stops: tuple[ShownStop, ...] = ()
+    """The stops of the newest object with this name, the oldest first. Each page has all of them."""

@@ -7,6 +7,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, find_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
@@ -15,6 +16,7 @@ from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
+from ganger.history.stops import stops_of_job
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
@@ -25,6 +27,7 @@ from ganger.why.story.event_runs import EventRun, group_into_runs
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
+from ganger.why.story.stop_rows import NumberedStop, stops_by_step
 from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
@@ -53,6 +56,39 @@ class PastJob:
         self._causes: dict[Hashable, Finding | None] = {}
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
+        self._stops: dict[ObjectLife, JobStops] = {}
+        self._stops_by_step: dict[ObjectLife, dict[StoryStep, list[NumberedStop]]] = {}
+
+    @property
+    def can_run(self) -> bool:
+        """Return True for a job, group or Pod."""
+        return self.excerpt.kind is None or self.excerpt.ref.kind in SCHEDULED_KINDS
+
+    def stops_of(self, life: ObjectLife) -> JobStops:
+        if life not in self._stops:
+            self._stops[life] = self._read_stops(life)
+        return self._stops[life]
+
+    def _read_stops(self, life: ObjectLife) -> JobStops:
+        excerpt = self.excerpt
+        cluster = excerpt.cluster
+        position = self._only_moment or excerpt.last_position
+        is_newest = excerpt.uid is None and life is excerpt.object_lifetimes[-1]
+        if life.deletion is not None and not is_newest:
+            position = life.deletion.position - 1
+        if not self.can_run or position < self.first_state:
+            return JobStops()
+        with cluster.lock:
+            if cluster.state.position == position:
+                return stops_of_job(cluster, cluster.state, excerpt.ref)
+        return stops_of_job(cluster, cluster.state_at(position), excerpt.ref)
+
+    def stops_of_step(self, step: StoryStep, life: ObjectLife) -> list[NumberedStop]:
+        if life not in self._stops_by_step:
+            after = self.excerpt.position_before_start
+            _, steps = self.runs_and_steps_of(life, after)
+            self._stops_by_step[life] = stops_by_step(self.stops_of(life).stops, steps, after)
+        return self._stops_by_step[life].get(step, [])
 
     def runs_and_steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
         excerpt, events = self.excerpt, [each for each in life.events if each.position > after]

@@ -6,15 +6,18 @@ while containers cannot start. A job waits if it does not run while it has pendi
 is in a wait of its story. A Pod whose node is chosen is pending until it is bound. All times are the log's.
 """
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Stage
+from ganger.domain.findings.stops import Stop
 from ganger.domain.job_life import JobState, job_state_of
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.stops.merging import SLOW_END_US
 from ganger.history.lives import ObjectLife
 from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
 from ganger.why.story.steps import StoryStep, final_event
@@ -65,6 +68,25 @@ def periods_of(
         yield Period(at, following, is_running, is_waiting, has_nodes, is_partial)
     if end is not None:
         yield Period(until, until)
+
+
+def with_gaps_as_waits(periods: Sequence[Period], stops: Sequence[Stop]) -> list[Period]:
+    """Count the time until lost Pods are replaced as a wait, after a stop or below a gang's minimum.
+
+    The time in which a job is only taken down is no wait.
+    """
+    stop_times = sorted(stop.at for stop in stops)
+    marked = list(periods)
+    goes_on = bool(periods) and periods[-1].has_nodes
+    for index, period in reversed(list(enumerate(periods))):
+        if period.runs or period.waits:
+            goes_on = True
+            continue
+        first_recent = bisect_left(stop_times, period.since - SLOW_END_US)
+        follows_stop = first_recent < bisect_left(stop_times, period.until)
+        if goes_on and (follows_stop or period.is_partial):
+            marked[index] = period._replace(waits=True)
+    return marked
 
 
 def summarize_periods(life: ObjectLife, runs: Sequence[EventRun], periods: Sequence[Period]) -> str:

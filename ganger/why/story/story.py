@@ -2,17 +2,20 @@
 
 from collections.abc import Callable, Collection, Iterator
 
+from ganger.domain.describing.stop_words import count_by_cause, describe_causes
 from ganger.domain.findings.phrase import Audience, always_visible
+from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.history.excerpt import Excerpt
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
+from ganger.why.answer.shown_stops import render_stops
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.story.past_job import PastJob
-from ganger.why.story.periods import periods_of, summarize_periods
+from ganger.why.story.periods import periods_of, summarize_periods, with_gaps_as_waits
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.steps import StoryStep
 
@@ -59,7 +62,12 @@ def build_story_page(
         for each in page
     )
     following = items[-1].position if len(items) < len(page_positions()) else None
-    return StoryPage(summary=_story_summary(past), items=items, next=following)
+    if not (excerpt.object_lifetimes and past.can_run):
+        return StoryPage(items=items, next=following)
+    stops = past.stops_of(excerpt.object_lifetimes[-1])
+    return StoryPage(
+        summary=_story_summary(past, stops), items=items, next=following, stops=render_stops(stops, audience)
+    )
 
 
 def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
@@ -76,13 +84,13 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
         )
 
 
-def _story_summary(past: PastJob) -> str | None:
+def _story_summary(past: PastJob, stops: JobStops) -> str:
     lives, kind = past.excerpt.object_lifetimes, past.excerpt.ref.kind
-    if not lives or not (past.excerpt.kind is None or kind in SCHEDULED_KINDS):
-        return None
     runs, steps = past.runs_and_steps_of(lives[-1], 0)
     periods = periods_of(lives[-1], runs, steps, past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS)
-    text = summarize_periods(lives[-1], runs, list(periods))
+    text = summarize_periods(lives[-1], runs, with_gaps_as_waits(list(periods), stops.stops))
+    if counts := count_by_cause(stops):
+        text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (
         first := past.excerpt.cluster.log.get(past.first_state + 1)
     ):

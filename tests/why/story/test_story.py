@@ -78,7 +78,7 @@ def test_story_has_one_row_per_phase_of_gang_lifecycle(world):
     for name in "abc":
         world.delete(POD, name, wait=3)
     assert world.texts() == [
-        "waited 3m30s, and ran for 3m26s",
+        "waited 3m30s, and ran for 3m20s",
         "created: gang, minCount 3; waited 30s: it has no Pods",
         "3 Pods were created (over 2m); waited 2m: it has too few Pods",
         (
@@ -215,7 +215,7 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.delete(POD, "b", wait=120)
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
-    assert summary == "started at once, and has run for at least 4m; for 2m, only some of its Pods had nodes"
+    assert summary == "waited 2m, and has run for at least 2m; for 2m, only some of its Pods had nodes"
     assert rows[-1] == "went from a minCount of 2 to 1"
 
 
