@@ -106,7 +106,8 @@ class GpuUsage:
         if log is not self._log or head - after > _MAX_NEW_EVENTS:  # it is another log if the store went back
             after = head
         if self._tracker is None or (log, after) != (self._log, self._position):
-            self._tracker, self._on_nodes = JobTracker(self.cluster, self.cluster.state_at(after)), {}
+            self._tracker = JobTracker(self.cluster, self.cluster.state_at(after), counts_stops=False)
+            self._on_nodes = {}
             rows, counted_keys = self._tracker.rows_of_open_jobs(), set(self._counted.values())
             self._counted = {
                 row.id: _job_key(row)

@@ -73,6 +73,8 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The node of that Pod."""
     pods: tuple[str, ...] = ()
     """The names of all Pods that ended in this stop."""
+    is_in_place: bool = False
+    """Whether the Pods stayed, and only restarted containers."""
     had_peers_elsewhere: bool = False
     """Whether other Pods of the job ran on other nodes at that time."""
     ran_for: int | None = None

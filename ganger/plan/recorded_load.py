@@ -62,7 +62,7 @@ class LoadBuilder:
 
     def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
         self._cluster, self._state, self._until = cluster, state, until
-        self._tracker, self._templates = JobTracker(cluster, state), TemplateIndex()
+        self._tracker, self._templates = JobTracker(cluster, state, counts_stops=False), TemplateIndex()
         self._group_templates: dict[int, int] = {}
         self._lives: dict[str, ObservedPodLife] = {}
         """Of the Pods that have not ended, by key."""

@@ -20,6 +20,7 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.ownership import OwnerChains
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
+from ganger.domain.workloads.stops.merging import PodRun
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import ON_NODE, PodLife
@@ -45,7 +46,9 @@ class JobIndex:
         self.job_of = {each: job for job in open_jobs.jobs.values() for each in (*job.pods, *job.parts)}
         self._named: dict[str, list[TrackedJob]] = {}
         self._awaiting: dict[str, list[TrackedJob]] = {}
+        self._deleted_runs: dict[str, PodRun] = {}
         for job in open_jobs.jobs.values():
+            self._index_deleted_runs(job)
             self._named.setdefault(job.subject, []).append(job)
             for pod in job.awaited:
                 self._awaiting.setdefault(pod, []).append(job)
@@ -53,6 +56,13 @@ class JobIndex:
     @property
     def jobs(self) -> Iterable[TrackedJob]:
         return self._kept.jobs.values()
+
+    def find_pod_run(self, subject: str, uid: str) -> PodRun | None:
+        """Return the run of a Pod of an open job. A deleted Pod is found only by its `uid`."""
+        job = self.job_of.get(subject)
+        if job is not None and uid in ("", job.pods[subject].run.uid):
+            return job.pods[subject].current_run()
+        return self._deleted_runs.get(uid)
 
     def mark_job_changed(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
@@ -150,6 +160,9 @@ class JobIndex:
         new.labels, new.asks = old.labels | new.labels, tuple(dict.fromkeys(new.asks + old.asks))
         if not (old.pods or old.parts):
             new.accounts.merge_from(old.accounts)
+            new.stops.signs += old.stops.signs
+            new.stops.deleted += old.stops.deleted
+            old.stops.deleted = []
             new.is_service |= old.is_service
             new.is_old_service |= old.is_old_service
             self._kept.unsettled.pop(old.id)
@@ -185,6 +198,25 @@ class JobIndex:
                 pod.released = at
                 job.accounts.record_if_preempted(pod)
             job.accounts.add_pod_gpu_periods(pod)
+            if pod.node:
+                self._keep_deleted_run(job, pod.current_run(), at)
+
+    def _keep_deleted_run(self, job: TrackedJob, run: PodRun, at: int) -> None:
+        run.end(at, was_deleted=True)
+        job.stops.deleted.append(run)
+        self._deleted_runs[run.uid] = run
+        if len(job.stops.deleted) > job.stops.limit + len(job.pods):
+            self._unindex_deleted_runs(job)
+            job.stops.forget_calm_past((pod.run for pod in job.pods.values()), at)
+            self._index_deleted_runs(job)
+
+    def _index_deleted_runs(self, job: TrackedJob) -> None:
+        for run in job.stops.deleted:
+            self._deleted_runs[run.uid] = run
+
+    def _unindex_deleted_runs(self, job: TrackedJob) -> None:
+        for run in job.stops.deleted:
+            self._deleted_runs.pop(run.uid, None)
 
     def _recompute_job_before_removal(self, job: TrackedJob) -> None:
         """Recompute the job's state before a member is removed, so that a simultaneous start is not lost."""
@@ -199,6 +231,7 @@ class JobIndex:
 
     def remove_job(self, job: TrackedJob) -> None:
         del self._kept.jobs[job.id]
+        self._unindex_deleted_runs(job)
         for subject in (*job.pods, *job.parts):
             del self.job_of[subject]
         for index, key in ((self._named, job.subject), *((self._awaiting, pod) for pod in job.awaited)):

@@ -21,6 +21,7 @@ from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.reporters.kubelet import container_reports
+from ganger.domain.workloads.stops.merging import PodRun
 from ganger.report.rows import GpuPeriod
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
@@ -51,11 +52,12 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     Pod first seen after its end, until its job estimates a time. `is_exact`: that time is the Pod's
     `finishedAt`. `preempted`: when it became a victim. `is_leaving`: it failed or is being deleted.
     `may_not_have_run`: it failed before it was seen running. `is_failing`: a main container is down after a
-    failure. `cannot_start`: also, none has ever started.
+    failure. `cannot_start`: also, none has ever started. `run` has its end and the signs of its stops.
     """
 
     maker: OwnerMetadata
     created: int
+    run: PodRun
     group: str | None = None
     fraction: GpuFraction | None = None
     stage: int = OVER
@@ -95,6 +97,21 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
             self._update_start_times(pod, seen, times.scheduled)
         if self.stage > ON_NODE and self.released is None and (was_seen or times.finished is not None):
             self.released, self.is_exact = seen.log_or_object_time(times.finished), times.finished is not None
+        if self.run.ended is None and (self.is_leaving or self.stage > ON_NODE):
+            self._end_run(pod, seen.log_or_object_time(times.finished))
+
+    def _end_run(self, pod: Pod, finished: int) -> None:
+        if pod.deletion is not None and (self.stage == ON_NODE or pod.deletion.at <= finished):
+            self.run.end(pod.deletion.at, was_deleted=True)
+        else:
+            self.run.end(finished, has_succeeded=self.stage == SUCCEEDED and pod.disruption is None)
+
+    def current_run(self) -> PodRun:
+        """Return `run`, after giving it the Pod's node and start."""
+        self.run.node = self.node
+        self.run.bound = self.bound
+        self.run.started = self.started
+        return self.run
 
     def _update_start_times(self, pod: Pod, seen: SeenTime, scheduled: int | None) -> None:
         """Set when the Pod was bound and started, using its `startTime` if the log missed the start."""

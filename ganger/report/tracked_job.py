@@ -15,13 +15,16 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.describing.stop_words import count_by_cause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
 from ganger.report.rows import GpuPeriod, JobRow
+from ganger.report.stop_record import StopRecord
 
 
 def _zero_counts_by_stage() -> list[int]:
@@ -32,7 +35,8 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
     """A job's numbers of Pods and of their unshared GPUs, by Pod stage.
 
     `placed` and `ran` count the Pods that were bound and that started. `shared` maps each shared claim to its
-    GPUs and its Pods per stage. `undated` is set if some Pod's end time is unknown.
+    GPUs and its Pods per stage. `undated` is set if some Pod's end time is unknown. `leaving` counts the
+    running Pods that are being deleted.
     """
 
     pods: list[int] = msgspec.field(default_factory=_zero_counts_by_stage)
@@ -42,6 +46,7 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
     ran: int = 0
     running: int = 0
     undated: int = 0
+    leaving: int = 0
 
     def add(self, pod: PodLife, sign: int) -> None:
         """Add a Pod to the counts (`sign` 1), or subtract it before it changes (`sign` -1)."""
@@ -58,6 +63,8 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
             if pod.started is not None:
                 self.ran += sign
                 self.running += sign * pod.runs_or_succeeded
+                if pod.is_leaving and pod.stage == ON_NODE and not pod.is_failing:
+                    self.leaving += sign
 
     @property
     def waiting_count(self) -> int:
@@ -201,6 +208,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     is_deleted: bool = False
     is_service: bool = False
     is_old_service: bool = False
+    stops: StopRecord = msgspec.field(default_factory=StopRecord)
 
     def add_member(self, subject: str, member: PodLife | TrackedPart) -> None:
         if isinstance(member, PodLife):
@@ -240,7 +248,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             if pod.stage == ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
                 pod.preempted = at
 
-    def recompute_stage_and_demand(self) -> None:
+    def recompute_stage_and_demand(self, now: int | None = None) -> None:
+        """Decide what follows from the counts. Give the log's time `now` if all its events are applied."""
         life, counts, summary = self.life, self.counts, self._summarize_parts()
         had_nodes, present = life.bound is not None, counts.gpus_of_active_pods
         if life.started is None:
@@ -258,6 +267,23 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         if counts.undated:
             self._estimate_pod_end_times()
         self._update_gpu_demand(summary, had_nodes=had_nodes)
+        if now is not None and life.started is not None:
+            self._update_outage(summary, now)
+
+    def _update_outage(self, summary: _PartsSummary, now: int) -> None:
+        """Note whether a job that has started still runs. A Pod that is being deleted does not run."""
+        counts = self.counts
+        running = counts.running - counts.leaving
+        needed = summary.needs or counts.pending_or_bound_count - counts.leaving
+        if not summary.needs or summary.needs == summary.wanted:  # it may have more completions to make
+            needed = max(needed, counts.bound_or_succeeded_count + counts.waiting_count - counts.leaving)
+        is_running = job_state_of(needed, running, running) is JobState.RUNNING
+        if is_running or summary.is_paused:
+            self.stops.end_outage(now)
+            return
+        has_unready_pods = counts.waiting_count > 0 or counts.running < counts.bound_or_succeeded_count
+        is_over = self.is_deleted or self.life.ended is not None
+        self.stops.note_down(now, is_waiting=(has_unready_pods or summary.is_held) and not is_over)
 
     def _summarize_parts(self) -> _PartsSummary:
         """Total the Pods and GPUs that the job's objects want. The top object overrides those it owns."""
@@ -383,6 +409,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """A copy that `recompute_stage_and_demand` and `build_row` may change."""
         other = copy(self)
         other.life, other.accounts = copy(self.life), self.accounts.copy()
+        other.stops = copy(self.stops)
         if self.counts.undated:
             other.pods, other.counts = dict(self.pods), copy(self.counts)
         return other
@@ -437,6 +464,24 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             asks=self.asks,
             labels={**of_namespace, **self.namespace_labels, **self.labels},
             unknown=accounts.unknown,
+        )
+
+    def with_stops(self, row: JobRow, *, is_complete: bool) -> JobRow:
+        """Add the stops to the job's row. `is_complete` says that the log has followed the job's whole life."""
+        record = self.stops
+        has_signs = any(pod.run.signs for pod in self.pods.values()) or any(
+            run.signs for run in record.deleted
+        )
+        if not (has_signs or record.signs):
+            return row
+        runs = [*record.deleted, *(pod.current_run() for pod in self.pods.values() if pod.node)]
+        merged = merge_signs(runs, record.signs, is_complete=is_complete)
+        lacks_pods = row.ended is None and not self.is_deleted
+        waits = record.waits_after(merged.stops, lacks_pods=lacks_pods)
+        return replace(
+            row,
+            stops=tuple(sorted(count_by_cause(merged).items())),
+            waits_after_stops=tuple((max(begin, row.started or 0), end) for begin, end in waits),
         )
 
 

@@ -17,6 +17,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.stops.merging import PodRun
 from ganger.report.job_index import JobIndex
 from ganger.report.pod_life import ON_NODE, PodLife, SeenTime
 from ganger.report.tracked_job import TrackedJob
@@ -57,7 +58,8 @@ class TrackedPods:
     def add_pod(
         self, pod: Pod, maker: OwnerMetadata, fraction: GpuFraction | None, times: ev.PodTimes | None = None
     ) -> PodLife:
-        life = PodLife(maker, self.seen.log_or_object_time(pod.created_us), pod.group, fraction)
+        run = PodRun(name=pod.name, uid=pod.uid)
+        life = PodLife(maker, self.seen.log_or_object_time(pod.created_us), run, pod.group, fraction)
         life.gpus = self._nodes.counts.of_pod(pod, fraction)
         life.update_from_pod(pod, self.seen, times)
         job = self._filing.find_or_create_job(pod.subject, maker)
@@ -97,6 +99,7 @@ class TrackedPods:
             return
         if updated.spared:
             life.preempted = None
+            life.run.spare()
         had_owner, pod = bool(life.maker.owners), self._state.pods[updated.key]
         if updated.object is not UNSET and not had_owner:
             life.maker = _parse_owners_and_labels(bytes(_decode(updated.object).metadata.owners), pod.labels)
@@ -114,6 +117,7 @@ class TrackedPods:
             return None
         life, pod = job.pods[subject], self._state.pods[key]
         stage, started = life.stage, life.started
+        was_leaving = life.is_leaving
         job.counts.add(life, -1)
         if life.bound is None:  # it may have got its node, or its claims
             had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
@@ -129,6 +133,8 @@ class TrackedPods:
             self._filing.mark_job_changed(
                 job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at
             )
+        elif was_leaving != life.is_leaving:
+            self._filing.mark_job_changed(job, 0)
         return life
 
     def mark_pod_preempted(self, evicted: ev.PodEvicted) -> None:
@@ -139,7 +145,9 @@ class TrackedPods:
         self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved
     ) -> None:
         if verdict.status != "True":
-            life.preempted = None if verdict.condition == DISRUPTION_TARGET else life.preempted
+            if verdict.condition == DISRUPTION_TARGET:
+                life.preempted = None
+                life.run.withdraw_disruption()
         elif verdict.reason in PREEMPTION_REASONS and life.preempted is None:
             life.preempted = self.seen.log_or_object_time(verdict.since)
             if life.stage > ON_NODE and life.node:  # its end was seen first

@@ -16,6 +16,7 @@ from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fr
 from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.messages import PREEMPTION_REASONS
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
@@ -38,9 +39,10 @@ from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
+from ganger.report.tracked_signs import TYPES_WITH_SIGNS, TrackedSigns
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 6
+FORMAT: Final = 7
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -51,17 +53,22 @@ class _Checkpoint(msgspec.Struct):
     open: OpenJobs = msgspec.field(default_factory=OpenJobs)
     nodes: NodeSteps = msgspec.field(default_factory=NodeSteps)
     closed: list[JobRow] = []
+    begins: int = 0
+    """The time from which the log has all events."""
 
 
 class JobTracker:
     """Applies log events to a State, and builds the report's job and capacity rows from them.
 
     To resume, pass as `saved` the checkpoint that was serialized at the same log position as `state`.
+    Without `counts_stops`, the rows have no stops.
     """
 
     FORMAT: Final = FORMAT
 
-    def __init__(self, cluster: Cluster, state: State, saved: bytes | None = None) -> None:
+    def __init__(
+        self, cluster: Cluster, state: State, saved: bytes | None = None, *, counts_stops: bool = True
+    ) -> None:
         self.state = state
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
         self._filing = JobIndex(state, kept.open)
@@ -69,7 +76,10 @@ class JobTracker:
         self._pods = TrackedPods(state, self._filing, self._nodes, self._observation_time(state.at))
         self._parts = TrackedParts(state, self._filing, self._nodes, self._pods)
         self._notes = self._handlers_by_type()
+        self._signs = TrackedSigns(state, self._filing)
+        self._counts_stops = counts_stops
         if saved is None and state.position:
+            kept.begins = state.at
             self._load_initial_state(cluster)
 
     def fold_events(self, events: Iterable[ev.Event]) -> None:
@@ -86,7 +96,7 @@ class JobTracker:
         copies = [job.mutable_copy() for job in self._filing.jobs if job.counts_in_report]
         for job in copies:
             if job.id in self._kept.open.unsettled:
-                job.recompute_stage_and_demand()
+                job.recompute_stage_and_demand(self._time_of_change(job))
         return list(map(self._build_row, copies))
 
     def row_id_of(self, record: Pod | Group) -> str | None:
@@ -103,7 +113,16 @@ class JobTracker:
             key = f"{namespace}/{job.local_queue}"
             if (found := state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
                 queue = found.manifest.get("spec", {}).get("clusterQueue", "")
-        return job.build_row(queue, self._namespace_labels(job))
+        row = job.build_row(queue, self._namespace_labels(job))
+        if not self._counts_stops:
+            return row
+        is_watched = bool(self._pods.seen.slack)
+        return job.with_stops(row, is_complete=is_watched and row.created + SECOND > self._kept.begins)
+
+    def _time_of_change(self, job: TrackedJob) -> int:
+        """Return the log's time; in a list of objects, the last time that the job's objects give."""
+        seen = self._pods.seen
+        return seen.at if seen.slack else job.changed
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
@@ -137,6 +156,8 @@ class JobTracker:
                 life.preempted = said.since
         for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
             self._pods.update_container_failures(key, found)
+        if self._counts_stops:
+            self._signs.read_stored_objects()
 
     def _yield_then_handle_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
         """Yield `events`, and call the handler of each after `fold` has applied it."""
@@ -145,14 +166,17 @@ class JobTracker:
             if event.at != pods.seen.at:
                 self._update_and_close_changed_jobs()
                 pods.seen = self._observation_time(event.at)
+                self._kept.begins = self._kept.begins or event.at
             yield event
             if (note := notes.get(type(event.payload))) is not None:
                 note(event.payload)
+                if self._counts_stops and type(event.payload) in TYPES_WITH_SIGNS:
+                    self._signs.read_event(event)
 
     def _update_and_close_changed_jobs(self) -> None:
         kept = self._kept.open
         for job in [kept.jobs[each] for each in kept.unsettled]:
-            job.recompute_stage_and_demand()
+            job.recompute_stage_and_demand(self._time_of_change(job))
             if job.life.bound is not None and not job.namespace_labels:
                 job.namespace_labels = self._namespace_labels(job)
             if job.life.ended is not None and (not (job.pods or job.parts) or self._has_ended_for_good(job)):

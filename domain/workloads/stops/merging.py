@@ -23,7 +23,7 @@ from ganger.domain.kube.times import SECOND
 _SAME_MOMENT_US: Final = 2 * SECOND
 """Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
 _SAME_STOP_US: Final = 60 * SECOND
-_SLOW_END_US: Final = 11 * 60 * SECOND
+SLOW_END_US: Final = 11 * 60 * SECOND
 """The time that a grace period may take, or that members may wait for a lost peer."""
 _NEVER: Final = 2**63
 
@@ -76,6 +76,12 @@ class PodRun(msgspec.Struct, kw_only=True, omit_defaults=True):
         """Forget an announced disruption, since the Pod's condition DisruptionTarget has become False."""
         if self.ended is None:
             self.signs = tuple(sign for sign in self.signs if sign.cause in FAILURES)
+
+    def spare(self) -> None:
+        """Let the run go on, since its eviction was called off."""
+        self.ended = None
+        self.was_deleted = False
+        self.withdraw_disruption()
 
     def end(self, at: int, *, was_deleted: bool = False, has_succeeded: bool = False) -> None:
         """Note the Pod's end, unless it has already ended."""
@@ -217,7 +223,7 @@ def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
     """Return what ended the Pod from outside, with the most specific cause; None if nothing did."""
     if run.ended is None or run.has_succeeded:
         return None
-    recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= run.ended - _SLOW_END_US]
+    recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= run.ended - SLOW_END_US]
     if not recent or recent[0].at > run.ended + _SAME_MOMENT_US:
         return None
     timely = [sign for sign in recent if sign.at <= run.ended + _SAME_STOP_US]
@@ -327,10 +333,10 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) ->
         if delay <= _SAME_STOP_US or incident.run is None or incident.run.bound is None:
             return delay <= _SAME_STOP_US
         is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
-        return delay <= _SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
+        return delay <= SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
     if cause in _REACTIONS:
         has_lost_pod = first.run is not None and not first.is_in_place
-        patience = _SLOW_END_US if has_lost_pod else _SAME_STOP_US
+        patience = SLOW_END_US if has_lost_pod else _SAME_STOP_US
         return delay <= patience and not index.has_binding(first.at, incident.at - _SAME_MOMENT_US)
     if first.sign.cause in FAILURES:
         return False
@@ -369,6 +375,7 @@ def _stops_of_groups(
             pod_uid=run.uid,
             node=run.node,
             pods=tuple(sorted({each.name for each in ended})),
+            is_in_place=all(each.is_in_place for each in group),
             had_peers_elsewhere=bool(run.node) and any(peer.node not in ("", run.node) for peer in peers),
             ran_for=_time_run(at, run, previous, index),
             position=min(each.sign.position for each in group),

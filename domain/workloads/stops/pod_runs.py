@@ -95,9 +95,7 @@ class PodRuns:
             run.bound = _exact(times.scheduled or run.started or parse_time_or(created, at), at)
         ends: list[tuple[int, bool]] = []
         if isinstance(change, ev.PodUpdated) and change.spared:
-            run.ended = None
-            run.was_deleted = False
-            run.withdraw_disruption()
+            run.spare()
         elif isinstance(change, ev.PodUpdated) and change.deletion:
             ends.append((change.deletion.at, True))
         elif deadline := metadata.get("deletionTimestamp"):

@@ -136,6 +136,12 @@ class EventRun:
         return self.is_blocking_event and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
 
     @property
+    def reports_failed_pod(self) -> bool:
+        """Return True for the status of a Pod that has failed, and so waits for nothing."""
+        said = self.change.said if self.change else ()
+        return said[:1] == (POD_STATUS.name,) and said[1].startswith("Failed")
+
+    @property
     def refusal_reason(self) -> str:
         """Return the scheduler's reason, such as `Unschedulable`; empty for other kinds of event."""
         if isinstance(first := self.payloads[0], ev.GroupAttempted):
@@ -309,6 +315,7 @@ def group_into_runs(
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
     evicted_in: dict[tuple[str, int], EventRun] = {}
     created = Counter[str]()
+    terminating: set[tuple[str, int]] = set()
     versions = ObjectVersions(subject, None)
     is_only_recorded = find_recorded_kind(Ref.parse(subject).kind) is not None
     last_batch, last_at, generations = 0, 0, Generations()
@@ -330,6 +337,11 @@ def group_into_runs(
         change = changes.describe(payload, stored, changed)
         if change is not None and change.is_noise:
             continue
+        if isinstance(payload, ev.PodUpdated) and payload.deletion is not None:
+            terminating.add((about, created[about]))
+        is_status = isinstance(payload, ev.ObjectObserved) and payload.kind == POD_STATUS.name
+        if is_status and (about, created[about]) in terminating:
+            continue  # its containers end because it is deleted
         source, result = _source_and_result_keys(payload, findings, change)
         earlier, alike = (
             in_row.get(source),

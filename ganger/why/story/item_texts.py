@@ -44,12 +44,13 @@ def build_story_item(
     words = past.titles.replace_kinds_in(
         shown.describe(subject, audience.sees), audience.namespace, audience.sees
     )
+    time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
+    stops = list(stop_lines(past.stops_of_step(step, life), time, audience))
+    is_eviction = shown.lifecycle_change is LifecycleChange.EVICTED
     has_findings = step.stage is not None or (
-        shown.is_blocking_event and shown.lifecycle_change is not LifecycleChange.EVICTED and not step.is_late
+        shown.is_blocking_event and not is_eviction and not step.is_late
     )
     findings, details = past.findings_of_step(step) if has_findings else None, ""
-    time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
-    stops = stop_lines(past.stops_of_step(step, life), time, audience)
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
         are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)

@@ -4,6 +4,7 @@ A job runs while the Pods that it needs are on nodes or have succeeded, by the r
 needs its minimum. Another job needs all its Pods, including those whose creation is refused. Neither runs
 while containers cannot start. A job waits if it does not run while it has pending Pods, has no Pods yet, or
 is in a wait of its story. A Pod whose node is chosen is pending until it is bound. All times are the log's.
+A Pod runs only until its stop, however long it takes to end.
 """
 
 from bisect import bisect_left
@@ -17,13 +18,15 @@ from ganger.domain.findings.stops import Stop
 from ganger.domain.job_life import JobState, job_state_of
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodAdded
 from ganger.domain.workloads.stops.merging import SLOW_END_US
 from ganger.history.lives import ObjectLife
-from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun
+from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun, PodChange
 from ganger.why.story.steps import StoryStep, final_event
 
 _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
 _NOT_CREATED: Final = "not created"
+_STOPPED: Final = "stopped"
 _WAIT_COUNTERS: Final = {Stage.STARTUP: _CANNOT_START, Stage.CREATION: _NOT_CREATED}
 _NOTABLE_US: Final = 60 * SECOND
 """The summary mentions so long a time with only some Pods on nodes, however long the job ran."""
@@ -47,12 +50,18 @@ class Period(NamedTuple):
 
 
 def periods_of(
-    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
+    life: ObjectLife,
+    runs: Sequence[EventRun],
+    steps: Sequence[StoryStep],
+    now: int,
+    *,
+    is_gang: bool,
+    stops: Sequence[Stop] = (),
 ) -> Iterator[Period]:
     """Yield the periods of a life until `now`. If the job has ended, the last one is empty, at its end."""
     end, levels = final_event(runs, life.deletion), Counter[str]()
     until = now if end is None else end.at
-    deltas = sorted(each for each in _counter_deltas_over_time(life, runs, steps) if each[0] <= until)
+    deltas = sorted(each for each in _counter_deltas_over_time(life, runs, steps, stops) if each[0] <= until)
     moments = [(at, list(changes)) for at, changes in groupby(deltas, lambda each: each[0])]
     for (at, changes), (following, _) in pairwise([*moments, (until, [])]):
         for _, name, step in changes:
@@ -140,7 +149,7 @@ def _describe_wait_and_run(
 
 
 def _counter_deltas_over_time(
-    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep]
+    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep], stops: Sequence[Stop]
 ) -> Iterator[tuple[int, str, int]]:
     """Yield (time, counter, delta) for the numbers of Pods in each state and of waits, and for minCount."""
     stages: dict[str, str | None] = {}
@@ -150,7 +159,9 @@ def _counter_deltas_over_time(
         if run.new_minimum is not None:
             yield run.first.at, _MINIMUM, run.new_minimum - minimum
             minimum = run.new_minimum
-    for _, at, pod, stage in pods:
+    losses = [stop for stop in stops if not stop.is_in_place and stop.at >= life.events[0].at]
+    yield from _deltas_until_replacements(losses, runs)
+    for _, at, pod, stage in _with_ends_at_stops(pods, losses):
         if stage is None and stages.get(pod) == SUCCEEDED:
             continue
         for name, step in ((stages.get(pod), -1), (stage, 1)):
@@ -167,3 +178,29 @@ def _counter_deltas_over_time(
             yield since, name, 1
             if end is not None:
                 yield end.at, name, -1
+
+
+def _with_ends_at_stops(changes: Sequence[PodChange], stops: Sequence[Stop]) -> Iterator[PodChange]:
+    """Yield the changes of Pods, and an end for each Pod that is still on its node at its stop."""
+    ends = (PodChange(stop.position, stop.at, name, _STOPPED) for stop in stops for name in stop.pods)
+    latest: dict[str, PodChange] = {}
+    for change in sorted([*changes, *ends], key=lambda each: (each.at, each.position)):
+        if change.stage != _STOPPED:
+            latest[change.pod.partition("/")[2]] = change
+            yield change
+        elif (before := latest.get(change.pod)) and before.stage == ON_NODE:
+            yield change._replace(pod=before.pod, stage=None)
+
+
+def _deltas_until_replacements(
+    stops: Sequence[Stop], runs: Sequence[EventRun]
+) -> Iterator[tuple[int, str, int]]:
+    """Count a Pod as missing from each stop until the next creation of a Pod, if that follows soon."""
+    creations = sorted(
+        change.at for run in runs if isinstance(run.payloads[0], PodAdded) for change in run.pod_changes
+    )
+    for stop in stops:
+        following = bisect_left(creations, stop.at)
+        if following < len(creations) and creations[following] - stop.at <= SLOW_END_US:
+            yield stop.at, _NOT_CREATED, 1
+            yield creations[following], _NOT_CREATED, -1

@@ -152,6 +152,8 @@ class _StepMaker:
         ):
             has_grown = isinstance(first, ev.GroupAttempted) and ON_NODE in self._pods.values()
             self.end_wait(run.first, GREW if has_grown else ending)
+        if isinstance(first, ev.PodUpdated) and run.pod_changes and self._is_wait_of_ended_pods():
+            self.end_wait(run.first, "its Pods ended")
         if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
             return
         before = next((step for step in reversed(steps) if step.stage is None), None)
@@ -162,13 +164,20 @@ class _StepMaker:
             if steps and steps[-1].end is announcement.first_event and run.lifecycle_change is not None:
                 steps[-1].ending = _ENDINGS[run.lifecycle_change]
         is_blocked = run.is_blocking_event and not is_late and run.lifecycle_change not in _ENDINGS
-        cause = self._causes.cause_of(run) if is_blocked else None
+        cause = self._causes.cause_of(run) if is_blocked and not run.reports_failed_pod else None
         if cause is not None or (run.is_scheduler_or_queue_refusal and not is_late):
             self._add_rejection(run, cause)
         elif (continued := _step_continued_by(steps, run)) is not None:
             continued.runs.append(run)
         else:
             steps.append(StoryStep(run.similarity_key, [run], is_late=is_late))
+
+    def _is_wait_of_ended_pods(self) -> bool:
+        """Return True if the open wait is for the containers of Pods that have all ended."""
+        if self._wait is None or self._wait.stage is not Stage.STARTUP:
+            return False
+        keys = (subject.removeprefix("Pod/") for run in self._wait.runs for subject, _ in run.objects)
+        return all(self._pods.get(key) != ON_NODE for key in keys)
 
     def end_wait(self, end: StoredEvent, ending: str) -> None:
         if self._wait is not None:

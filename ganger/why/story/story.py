@@ -87,7 +87,9 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
 def _story_summary(past: PastJob, stops: JobStops) -> str:
     lives, kind = past.excerpt.object_lifetimes, past.excerpt.ref.kind
     runs, steps = past.runs_and_steps_of(lives[-1], 0)
-    periods = periods_of(lives[-1], runs, steps, past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS)
+    periods = periods_of(
+        lives[-1], runs, steps, past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS, stops=stops.stops
+    )
     text = summarize_periods(lives[-1], runs, with_gaps_as_waits(list(periods), stops.stops))
     if counts := count_by_cause(stops):
         text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
