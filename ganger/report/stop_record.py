@@ -56,12 +56,15 @@ class StopRecord(msgspec.Struct, array_like=True, gc=False):
         if self.down_since is not None:
             outages.append(Outage(self.down_since, None if lacks_pods else self.waited_until))
         times = sorted(stop.at for stop in stops)
-        previous_end = 0
+        run_since = unused = 0
         for outage in outages:
-            first = bisect_left(times, max(outage.begin - _REACTION_US, previous_end))
-            previous_end = outage.end or LATEST
-            if first < len(times) and times[first] < previous_end and outage.end != outage.begin:
-                yield times[first], outage.end
+            # A stop in whole seconds can seem older than the short run that it has ended.
+            first = bisect_left(times, max(outage.begin - _REACTION_US, run_since - SECOND), lo=unused)
+            end = outage.end or LATEST
+            if first < len(times) and max(times[first], outage.begin) < end:
+                yield max(times[first], run_since), outage.end
+                unused = first + 1
+            run_since = end
 
     def forget_calm_past(self, present: Iterable[PodRun], now: int) -> None:
         """Drop the old Pods and outages that are far from all signs, so that a healthy job stays small."""

@@ -467,7 +467,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         )
 
     def with_stops(self, row: JobRow, *, is_complete: bool) -> JobRow:
-        """Add the stops to the job's row. `is_complete` says that the log has followed the job's whole life."""
+        """Add the stops to the job's row. `is_complete` says that the log has the job's whole life."""
         record = self.stops
         has_signs = any(pod.run.signs for pod in self.pods.values()) or any(
             run.signs for run in record.deleted

@@ -57,7 +57,7 @@ class TrackedSigns:
         run.add_sign(sign)
 
     def _job_of_object(self, kind: str, key: str, uid: str) -> TrackedJob | None:
-        """Return the job of an object whose `kind` lacks its API group; None if the object has another uid."""
+        """Return the job of an object whose `kind` lacks its API group; None for another uid."""
         job_of = self._filing.job_of
         for full_kind, objects in self._state.read_objects.items():
             stored = objects.get(key) if full_kind.partition(".")[0] == kind else None
