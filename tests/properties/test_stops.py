@@ -28,7 +28,7 @@ VAGUER_CAUSES = {
     "probeFailed": {"containerFailed"},
 }
 """What a dump may say instead, since it lacks the past of the nodes, and old Events."""
-CASCADE_S = 20
+CASCADE_S = 50
 """The longest time from the end of a first member to that of its last peer."""
 
 
@@ -67,14 +67,17 @@ def target_of(job):
     return f"{job.manifest['kind'].lower()}/{job.name}"
 
 
+def assert_stops_match_diary(stops, job):
+    told = [(seconds_of(each["time"]), each["cause"], each["preemptor"]) for each in stops]
+    assert told == [(each.at, each.cause, each.preemptor) for each in job.diary], job.name
+    for stop, entry in zip(stops, job.diary, strict=True):
+        assert (stop["pod"], stop["node"]) in entry.first_pods.items()
+    assert [each["ranSeconds"] for each in stops] == [each.ran_for for each in job.diary], job.name
+
+
 def test_why_lists_the_stops_of_the_diary(played, ask):
     for job in played.jobs:
-        stops = ask("--store", played.store, "why", target_of(job))["stops"]
-        told = [(seconds_of(each["time"]), each["cause"], each["preemptor"]) for each in stops]
-        assert told == [(each.at, each.cause, each.preemptor) for each in job.diary], job.name
-        for stop, entry in zip(stops, job.diary, strict=True):
-            assert (stop["pod"], stop["node"]) in entry.first_pods.items()
-        assert [each["ranSeconds"] for each in stops] == [each.ran_for for each in job.diary], job.name
+        assert_stops_match_diary(ask("--store", played.store, "why", target_of(job))["stops"], job)
 
 
 def test_why_says_after_which_stop_a_job_waits(played, ask):
@@ -91,6 +94,7 @@ def test_why_says_after_which_stop_a_job_waits(played, ask):
 def test_the_story_has_the_stops_and_the_waits_of_the_diary(played, ask):
     for job in played.jobs:
         story = ask("--store", played.store, "history", target_of(job), "--story")
+        assert_stops_match_diary(story["stops"], job)
         assert waited_seconds(story["summary"]) == sum(each.waited for each in job.diary), story["summary"]
 
 

@@ -15,7 +15,7 @@ from support.running.record_writing import seen
 START_S = 1_767_225_600
 EVENT_LIFE_S = 3600
 NODE_COUNT = 16
-EXIT_CODE_OF_SIGTERM = 143
+EXITS_AFTER_SIGTERM = ((143, "Error"), (137, "Error"), (1, "Error"), (0, "Completed"))
 
 
 def name_of(manifest):
@@ -174,12 +174,14 @@ class PlayedCluster:
         deadline = timestamp(self.now + 30)
         self.update(pod, metadata={"deletionTimestamp": deadline, "deletionGracePeriodSeconds": 30})
 
-    def delete_pod(self, pod):
-        """Delete a Pod, unless it is gone. As on a real node, one that runs becomes Failed first."""
+    def delete_pod(self, pod, *, is_slow=False):
+        """Delete a Pod, unless it is gone. As on a real node, one that runs gets a last phase first."""
         if uid_of(pod) not in self._objects:
             return
         if pod["status"]["phase"] == "Running":
             self.mark_for_deletion(pod)
             self.emit(pod, "kubelet", "Killing", "Stopping container main", fieldPath="spec.containers{main}")
-            self.end_pod(pod, EXIT_CODE_OF_SIGTERM, "Error")
+            if is_slow:
+                self.wait(self.random.choice([0, 1, 30]))
+            self.end_pod(pod, *self.random.choice(EXITS_AFTER_SIGTERM))
         self.remove(pod)

@@ -14,13 +14,13 @@ def preempt(cluster, pod):
         pod, "default-scheduler", "Preempted", f"Preempted by pod {uid_of(preemptor)} on node {node}"
     )
     cluster.update(preemptor, status={"nominatedNodeName": node})
-    cluster.delete_pod(pod)
+    cluster.delete_pod(pod, is_slow=True)
     cluster.remove(preemptor)
 
 
 def evict(cluster, pod):
     cluster.set_condition(pod, "DisruptionTarget", True, "EvictionByEvictionAPI", "Eviction API: evicting")
-    cluster.delete_pod(pod)
+    cluster.delete_pod(pod, is_slow=True)
 
 
 def drain(cluster, pod):

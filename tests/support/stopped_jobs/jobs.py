@@ -310,7 +310,7 @@ class Service(PlayedJob):
         self.size = self.cluster.random.choice([size for size in (1, 2, 3) if size != self.size])
         self.write_replicas()
         for index in range(self.size, len(self.pods)):
-            self.cluster.delete_pod(self.pods.pop(index))
+            self.cluster.delete_pod(self.pods.pop(index), is_slow=True)
         self.start()
 
     def write_replicas(self):
