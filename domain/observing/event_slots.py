@@ -9,6 +9,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.read_kinds import other_schedulers
 from ganger.domain.workloads.read_kinds.events import (
     AUTOSCALER_REASONS,
     KUBE_EVENT,
@@ -19,7 +20,7 @@ from ganger.domain.workloads.read_kinds.events import (
     stored_event_key,
 )
 from ganger.domain.workloads.read_kinds.field_selection import encode_within_size_limit, trim_message
-from ganger.domain.workloads.reporters import disruptions, other_schedulers
+from ganger.domain.workloads.reporters import disruptions
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.domain.workloads.reporters.karpenter import NODE_CLAIM_EVENT_NAMESPACE, is_failed_launch
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED, parse_probe_kill

@@ -63,8 +63,8 @@ from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verd
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
+from ganger.domain.workloads.read_kinds.other_schedulers import explains_wait
 from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
-from ganger.domain.workloads.reporters.other_schedulers import explains_wait
 from ganger.domain.workloads.trimming.claim_fields import upgrade_to_v1
 from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
@@ -428,10 +428,11 @@ class Observer:
                 (seen.api_group, seen.kind, key),
                 digest_of(canonical_json((event.subject_ref.uid, verdict))),
             )
-            if self._events.get(name) != digest:
-                self._events[name] = digest
-                self._events.drop_oldest_beyond(_MAX_EVENTS)
-                yield from self._log_or_defer_event_verdict(event.subject_ref, verdict, at)
+            if self._events.get(name) == digest:
+                return key
+            self._events[name] = digest
+            self._events.drop_oldest_beyond(_MAX_EVENTS)
+            yield from self._log_or_defer_event_verdict(event.subject_ref, verdict, at)
         elif (
             is_worth_storing(event)
             or self._only_read.events.may_resolve_stored_warning(event)

@@ -13,7 +13,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, is_eviction_event, stored_events
-from ganger.domain.workloads.reporters.other_schedulers import (
+from ganger.domain.workloads.read_kinds.other_schedulers import (
     MODELLED_SCHEDULERS,
     ROUTINE_REASONS,
     is_same_scheduler,

@@ -18,7 +18,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, events_about
-from ganger.domain.workloads.reporters.other_schedulers import is_same_scheduler
+from ganger.domain.workloads.read_kinds.other_schedulers import is_same_scheduler
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
