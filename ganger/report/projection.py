@@ -114,7 +114,7 @@ def build_projection(
         observed is not None and not cluster.state.node_records and find_unread_nodes(cluster, cluster.state)
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
-    return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
+    return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes), is_list)
 
 
 def _with_stops_of_deleted_pods(cluster: Cluster, jobs: Iterable[JobRow]) -> Iterator[JobRow]:

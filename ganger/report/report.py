@@ -115,6 +115,7 @@ def build_report(
         ),
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
+        stops_at_least=projection.is_snapshot,
     )
 
 

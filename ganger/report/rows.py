@@ -123,6 +123,7 @@ class Projection(NamedTuple):
     capacity: Sequence[CapacityStep]
     notes: tuple[str, ...] = ()
     knows_free_gpus: bool = True
+    is_snapshot: bool = False
 
 
 def capacity_steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:

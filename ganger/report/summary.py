@@ -20,7 +20,7 @@ def summary_sentences(report: Report) -> list[str]:
         return [
             used,
             *_describe_waits(total),
-            *_describe_stops(total),
+            *_describe_stops(report),
             "ganger cannot tell how many of the cluster's GPUs were idle.",
         ]
     share = f" ({format_percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
@@ -31,7 +31,7 @@ def summary_sentences(report: Report) -> list[str]:
     return [
         used,
         *_describe_waits(total),
-        *_describe_stops(total),
+        *_describe_stops(report),
         _describe_wasted_gpu_hours(hours),
         *_describe_unavailable_gpu_hours(hours),
     ]
@@ -68,11 +68,12 @@ def _describe_waits(total: ReportGroup) -> list[str]:
     ]
 
 
-def _describe_stops(total: ReportGroup) -> list[str]:
+def _describe_stops(report: Report) -> list[str]:
+    total = report.total
     if not total.stops:
         return []
     counts = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
-    sentences = [f"Jobs were {describe_causes(counts)}."]
+    sentences = [f"Jobs were {describe_causes(counts, at_least=report.stops_at_least)}."]
     if (seconds := total.wait_after_stops_hours * 3600) >= 1:
         sentences.append(f"After stops, they waited {format_seconds(seconds)} in all to run again.")
     return sentences

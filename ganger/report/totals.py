@@ -166,6 +166,8 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     knows_free_gpus: bool = True
     """False if the Nodes, or the Pods of some namespaces, were not read. Then `allocatable` and
     `idleWhileJobsWaited` count only what was read."""
+    stops_at_least: bool = False
+    """True if there may have been more stops, since the source has only the objects of one moment."""
 
     def rows(self) -> list[dict[str, str | float | None]]:
         """A flat row for each group, with the columns of the CSV. There is none for the total."""

@@ -165,7 +165,9 @@ def _exit_sign(container: kubelet.ContainerReport, ended: kubelet.ContainerExit,
 
 def _ending_sign(status: ManifestSection, first_exit: StopSign | None, seen_at: int) -> StopSign:
     """Return why a Pod has failed. Its exit codes are the cause only if nothing ended it from outside."""
-    changes = (each.time("lastTransitionTime") or 0 for each in status.items_of("conditions"))
+    # A condition that is still true has the time of the Pod's start.
+    unmet = (each for each in status.items_of("conditions") if each.text("status") != "True")
+    changes = (each.time("lastTransitionTime") or 0 for each in unmet)
     failure = first_exit or StopSign(at=max(changes, default=0) or seen_at, cause=StopCause.CONTAINER_FAILED)
     no_stop = replace(failure, is_no_stop=True)
     reason = status.text("reason")

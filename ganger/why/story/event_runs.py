@@ -337,7 +337,7 @@ def group_into_runs(
         change = changes.describe(payload, stored, changed)
         if change is not None and change.is_noise:
             continue
-        if isinstance(payload, ev.PodUpdated) and payload.deletion is not None:
+        if isinstance(payload, ev.PodUpdated) and (payload.deletion or b'"deletionTimestamp"' in stored.line):
             terminating.add((about, created[about]))
         is_status = isinstance(payload, ev.ObjectObserved) and payload.kind == POD_STATUS.name
         if is_status and (about, created[about]) in terminating:

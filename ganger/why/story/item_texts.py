@@ -12,6 +12,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import render_finding
+from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
@@ -46,10 +47,10 @@ def build_story_item(
     )
     time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
     stops = list(stop_lines(past.stops_of_step(step, life), time, audience))
-    is_eviction = shown.lifecycle_change is LifecycleChange.EVICTED
-    has_findings = step.stage is not None or (
-        shown.is_blocking_event and not is_eviction and not step.is_late
+    is_stop = shown.lifecycle_change is LifecycleChange.EVICTED or _reports_stopped_pod(
+        shown, past.stops_of(life)
     )
+    has_findings = step.stage is not None or (shown.is_blocking_event and not is_stop and not step.is_late)
     findings, details = past.findings_of_step(step) if has_findings else None, ""
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
@@ -83,6 +84,12 @@ def build_story_item(
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
+
+
+def _reports_stopped_pod(run: EventRun, stops: JobStops) -> bool:
+    """Return True for the status of a Pod that failed in a stop, whose line already gives the cause."""
+    name = run.objects[0][0].rpartition("/")[2]
+    return run.reports_failed_pod and any(name in stop.pods for stop in stops.stops)
 
 
 def _blame_lines(blame: Blame, audience: Audience) -> Iterator[str]:

@@ -26,5 +26,11 @@ def test_story_distinguishes_called_off_preemption_from_real_one(sqlite_store):
     staged.world.server.denied_namespaces.clear()
     texts = preemptions(staged.run(600))
     assert texts[0].startswith(called_off)
-    assert texts[-1] == "2 Pods were preempted by PodGroup/red/urgent"
-    assert preemptions(staged, sees=lambda subject: "red/" not in subject)[-1] == "2 Pods were preempted"
+    assert (
+        texts[-1] == "2 Pods were preempted by PodGroup/red/urgent; "
+        "stop 1: it was preempted by Job red/urgent after 44s"
+    )
+    assert (
+        preemptions(staged, sees=lambda subject: "red/" not in subject)[-1]
+        == "2 Pods were preempted; stop 1: it was preempted by a Job in another namespace after 44s"
+    )
