@@ -1,6 +1,7 @@
 """The stops of a job: the times at which it lost Pods that had nodes, against its will."""
 
 import enum
+from typing import Final
 
 import msgspec
 
@@ -25,6 +26,10 @@ class StopCause(enum.StrEnum):
     PROBE_FAILED = "probeFailed"
     CONTAINER_FAILED = "containerFailed"
     RESTARTED_BY_OPERATOR = "restartedByOperator"
+
+
+OWN_FAILURES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED, StopCause.RESTARTED_BY_OPERATOR)
+"""The causes that do not come from outside the job."""
 
 
 class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -112,8 +112,8 @@ def _add_causes_and_remedies(
     is_counted = any(each.shortage for each in answer.findings[:1])  # then the cause names the groups
     if has_tree and not is_counted:
         add_short_group_tree(page, answer)
-    is_evicted_pod = answer.evicted is not None and answer.job is None and answer.object.kind == "Pod"
-    has_stop_line = bool(answer.stop_summary) and not is_evicted_pod
+    is_only_eviction = answer.evicted is not None and answer.job is None and len(answer.stops) == 1
+    has_stop_line = bool(answer.stop_summary) and not is_only_eviction
     if has_stop_line:
         add_stops(page, answer, lists_all=exact)
     if in_doubt:

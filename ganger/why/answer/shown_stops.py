@@ -139,7 +139,11 @@ def _describe_counts(known: JobStops, audience: Audience) -> str:
     if not is_last_typical:
         (name,) = names.values()
         return f"{total} ({name})"
-    return total if counts.total() == 1 else f"{total}, for the same cause"
+    if counts.total() == 1:
+        return total
+    if StopCause.RESTARTED_BY_OPERATOR in counts:  # each restart may have had another cause
+        return f"{total}, each time by a restart"
+    return f"{total}, for the same cause"
 
 
 def _name_cause(known: JobStops, cause: StopCause, audience: Audience) -> str:

@@ -82,9 +82,7 @@ def test_tenant_learns_of_its_preemption_without_the_name_of_the_preemptor(api, 
     assert shown["stopSummary"]["byCause"] == {"preemptedByQueue": 1}
     for each in (f"{url}?level=0", f"{url}?level=2", f"/ui{path}"):
         reply = api.client.get(each, headers=READER)
-        assert "was preempted by a Job in another namespace" in reply.text, re.findall(
-            ".*reempted.*", reply.text
-        )
+        assert "preempted by a Job in another namespace" in reply.text, each
         assert not SECRET.findall(reply.text), each
 
 

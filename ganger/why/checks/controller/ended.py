@@ -8,7 +8,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.stops import Stop, StopCause
+from ganger.domain.findings.stops import OWN_FAILURES, Stop, StopCause
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
@@ -30,7 +30,6 @@ _IGNORE_DISRUPTIONS: Final = (
 )
 _FAILS_AFTER_STOP_US: Final = 600 * SECOND
 """A controller may count a Pod only after its grace period, and a driver gives up even later."""
-_OWN_FAILURES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED, StopCause.RESTARTED_BY_OPERATOR)
 _CURED_IN_TEMPLATE: Final = (StopCause.EVICTED_BY_KUBELET, StopCause.SCALED_DOWN)
 
 
@@ -187,7 +186,7 @@ def stop_that_failed_job(case: Case) -> Stop | None:
     recent = [stop for stop in case.stops.stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
     if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
         recent = recent[-1:] if _counts_evictions(part) else []
-    last = next((stop for stop in reversed(recent) if stop.cause not in _OWN_FAILURES), None)
+    last = next((stop for stop in reversed(recent) if stop.cause not in OWN_FAILURES), None)
     return None if last is None or _is_reported_at_startup(case, last) else last
 
 

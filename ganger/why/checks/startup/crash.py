@@ -5,6 +5,7 @@ from typing import Final
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Fix
+from ganger.domain.findings.stops import OWN_FAILURES
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -26,7 +27,7 @@ class CrashAtStartCheck(StartupCheck):
     codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        if stuck.status.get("reason") or stuck.pod.disruption is not None:
+        if stuck.status.get("reason") or stuck.pod.disruption is not None or _precedes_eviction(case, stuck):
             return None  # it was ended from outside
         container = next((each for each in stuck.container_reports if _is_crashing(case, stuck, each)), None)
         if container is None or (ended := container.failure or container.before) is None:
@@ -68,6 +69,14 @@ class CrashAtStartCheck(StartupCheck):
             Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
             since=container.began,
         )
+
+
+def _precedes_eviction(case: Case, stuck: StuckPod) -> bool:
+    """Return True if the job's last stop came from outside, and the Pod ended in it or in an earlier stop."""
+    stops = (case.original or case).stops.stops if stuck.pod.terminal else ()
+    if not stops or stops[-1].cause in OWN_FAILURES:
+        return False
+    return any(stuck.pod.name in stop.pods and stuck.pod.created_us <= stop.at for stop in stops)
 
 
 def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport) -> bool:
