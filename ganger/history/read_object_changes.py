@@ -226,6 +226,7 @@ def _job_by_uid_in_state(state: State, uid: str) -> Ref | None:
     return next((job_of_workload(each) for each in workloads if each.uid == uid), None)
 
 
+RUNS_AGAIN: Final = "runs again"
 _NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
 _FIELDS_OF_STEPS: Final = ("suspend", "replicas", "parallelism")
 """The fields whose change a step such as `suspended` or `wants 4 Pods` already tells."""
@@ -396,4 +397,4 @@ def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[str]:
             elif HOOK in container:
                 yield f"{name} waits, and has a postStart hook"
             elif "running" in state and container.get("restartCount"):
-                yield f"{name} runs again"
+                yield f"{name} {RUNS_AGAIN}"

@@ -87,9 +87,8 @@ def test_a_report_by_model_has_the_allocatable_gpu_hours(ganger):
         "(unknown)",
     )
     assert (
-        ganger("report", "-f", LENT, "--by", "model", "-o", "csv")
-        .out.split()[0]
-        .endswith("allocatable_gpu_hours")
+        ganger("report", "-f", LENT, "--by", "model", "-o", "csv").out.split()[0].split(",")[12]
+        == "allocatable_gpu_hours"
     )
 
 

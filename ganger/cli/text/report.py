@@ -84,7 +84,8 @@ def _add_table(page: TextLines, report: Report, by: GroupBy) -> None:
 
 def _stop_cells(group: ReportGroup) -> tuple[str, str]:
     count = str(group.stops) if group.jobs else "-"
-    return count, format_seconds(group.wait_after_stops_hours * 3600) if group.stops else "-"
+    hours = group.wait_after_stops_hours
+    return count, format_seconds(hours * 3600) if hours else "-"
 
 
 def _group_row(group: ReportGroup) -> Sequence[str]:

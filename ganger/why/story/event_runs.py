@@ -34,7 +34,12 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.history.read_object_changes import LifecycleChange, ObservedChange, ObservedChangeDescriber
+from ganger.history.read_object_changes import (
+    RUNS_AGAIN,
+    LifecycleChange,
+    ObservedChange,
+    ObservedChangeDescriber,
+)
 from ganger.history.updates import ObjectVersions
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
@@ -128,7 +133,7 @@ class EventRun:
                 return status == "False" and condition != "DisruptionTarget"
             case payload:
                 return isinstance(payload, ev.BindingFailed) or (
-                    self.change is not None and self.change.holds
+                    self.change is not None and self.change.holds and not self.reports_restarted_pod
                 )
 
     @property
@@ -138,8 +143,17 @@ class EventRun:
     @property
     def reports_failed_pod(self) -> bool:
         """Return True for the status of a Pod that has failed, and so waits for nothing."""
+        return self._pod_status_text.startswith("Failed")
+
+    @property
+    def reports_restarted_pod(self) -> bool:
+        """Return True for the status of a Pod whose failed containers all run again."""
+        return all(each.endswith(RUNS_AGAIN) for each in self._pod_status_text.split("; "))
+
+    @property
+    def _pod_status_text(self) -> str:
         said = self.change.said if self.change else ()
-        return said[:1] == (POD_STATUS.name,) and said[1].startswith("Failed")
+        return said[1] if said[:1] == (POD_STATUS.name,) else ""
 
     @property
     def refusal_reason(self) -> str:

@@ -325,6 +325,8 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
             return _DELETED if run.is_of_subject else "a group of it was deleted"
         case ev.VerdictObserved(status="True", condition=condition):
             return ADMITTED if is_early and condition != "DisruptionTarget" else None
+        case _ if run.reports_restarted_pod:
+            return "its containers ran again" if stage is Stage.STARTUP else None
         case _ if run.lifecycle_change is LifecycleChange.RECOVERED:
             return "the trouble was over" if stage is Stage.STARTUP else None
         case _:
