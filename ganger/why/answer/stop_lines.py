@@ -1,4 +1,4 @@
-"""The lines about a job's stops that the terminal, the page and the agent show."""
+"""The lines about a job's stops that the terminal and the agent show."""
 
 from ganger.why.answer.explanation import Explanation, ShownStop
 from ganger.why.answer.wait_lines import format_past_time
