@@ -13,12 +13,17 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.stops import Stop
-from ganger.domain.job_life import JobState, job_state_of
+from ganger.domain.job_life import JobState, job_state_of, min_pods_of_tree
 from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodAdded
+from ganger.domain.log import events as ev
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import COMPOSITE, Group
+from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.stops.merging import SLOW_END_US
 from ganger.history.lives import ObjectLife
 from ganger.why.story.event_runs import ON_NODE, PENDING, SUCCEEDED, EventRun, PodChange
@@ -28,6 +33,12 @@ _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
 _NOT_CREATED: Final = "not created"
 _STOPPED: Final = "stopped"
 _WAIT_COUNTERS: Final = {Stage.STARTUP: _CANNOT_START, Stage.CREATION: _NOT_CREATED}
+_GROUP_CHANGES: Final = (
+    ev.PodGroupAdded,
+    ev.PodGroupUpdated,
+    ev.CompositePodGroupAdded,
+    ev.CompositePodGroupUpdated,
+)
 _NOTABLE_US: Final = 60 * SECOND
 """The summary mentions so long a time with only some Pods on nodes, however long the job ran."""
 _SEEN_LATE_US: Final = 5 * SECOND
@@ -155,10 +166,9 @@ def _counter_deltas_over_time(
     stages: dict[str, str | None] = {}
     pods = sorted(change for run in runs for change in run.pod_changes)
     minimum = 0
-    for run in runs:
-        if run.new_minimum is not None:
-            yield run.first.at, _MINIMUM, run.new_minimum - minimum
-            minimum = run.new_minimum
+    for at, new_minimum in _minimums_over_time(runs):
+        yield at, _MINIMUM, new_minimum - minimum
+        minimum = new_minimum
     losses = [stop for stop in stops if not stop.is_in_place and stop.at >= life.events[0].at]
     yield from _deltas_until_replacements(losses, runs)
     for _, at, pod, stage in _with_ends_at_stops(pods, losses):
@@ -180,6 +190,29 @@ def _counter_deltas_over_time(
                 yield end.at, name, -1
 
 
+def _minimums_over_time(runs: Sequence[EventRun]) -> Iterator[tuple[int, int]]:
+    """Yield the time and the fewest Pods that a group needs, at each change of it or of a group below it."""
+    root = None
+    below: dict[str | None, dict[str, Group]] = {}
+
+    def tree_of(group: Group) -> Tree:
+        children = below.get(group.key, {}).values() if group.kind == COMPOSITE else ()
+        return Tree(group, tuple(map(tree_of, children)))
+
+    for run in runs:
+        if run.is_of_others or not isinstance(run.payloads[0], _GROUP_CHANGES):
+            continue
+        for change in run.payloads:
+            if isinstance(change, _GROUP_CHANGES) and change.object is not UNSET:
+                group = read_group(change.object, ev.kind_of(change), arrival=0, created_us=0)
+                if run.is_of_subject:
+                    root = group
+                else:
+                    below.setdefault(group.parent, {})[group.subject] = group
+        if root is not None:
+            yield run.first.at, min_pods_of_tree(tree_of(root))
+
+
 def _with_ends_at_stops(changes: Sequence[PodChange], stops: Sequence[Stop]) -> Iterator[PodChange]:
     """Yield the changes of Pods, and an end for each Pod that is still on its node at its stop."""
     ends = (PodChange(stop.position, stop.at, name, _STOPPED) for stop in stops for name in stop.pods)
@@ -197,7 +230,7 @@ def _deltas_until_replacements(
 ) -> Iterator[tuple[int, str, int]]:
     """Count a Pod as missing from each stop until the next creation of a Pod, if that follows soon."""
     creations = sorted(
-        change.at for run in runs if isinstance(run.payloads[0], PodAdded) for change in run.pod_changes
+        change.at for run in runs if isinstance(run.payloads[0], ev.PodAdded) for change in run.pod_changes
     )
     for stop in stops:
         following = bisect_left(creations, stop.at)

@@ -210,6 +210,15 @@ def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
     assert world.texts("Pod/default/b")[1].endswith(": it has scheduling gates")
 
 
+def test_a_tree_waits_while_it_is_below_its_minimum(world):
+    leaves = [*group_with_pods("a", 1, [1], parent="top"), *group_with_pods("b", 1, [1], parent="top")]
+    world.apply(node("n", cpu="2"), composite("top", 2), *leaves, wait=60)
+    world.delete(POD, "b-0")
+    world.apply(pod("b-1", cpu="2", group="b"), wait=3600)
+    summary = world.story("CompositePodGroup/default/top").summary
+    assert summary.startswith("ran for 1m, and waits again; it has waited at least 1h in all")
+
+
 def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(node("n"), group("g", 2), member("a"), member("b"), wait=60)
     world.delete(POD, "b", wait=120)
@@ -273,7 +282,7 @@ def test_counts_and_durations_in_story_match_logged_events(tmp_path_factory, act
         if isinstance(e.payload, ev.PodGroupAdded)
     ]
     assert [each.uid for each in story.items if each.type == "PodGroupAdded"] == uids
-    if len({each.uid for each in story.items}) == 1 and (ran := _time_on_nodes(own, now)):
+    if len({each.uid for each in story.items}) == 1 and (ran := _time_with_minimum(own, now)):
         assert re.search(f"for (at least )?{format_two_units(ran)}\\b", story.summary)
 
 
@@ -322,14 +331,23 @@ def _number(pattern, text):
     return int(found[1]) if (found := re.search(pattern, text)) else 0
 
 
-def _time_on_nodes(own, now):
-    on_nodes, total = set(), 0
+def _time_with_minimum(own, now):
+    """Sum the time until the gang's deletion in which it had minCount Pods on nodes that were no victims."""
+    running = set()
+    minimum = total = 0
     for event, until in zip(own, [*(each.at for each in own[1:]), now], strict=True):
-        if isinstance(event.payload, ev.PodBound):
-            on_nodes.add(event.payload.pod)
-        elif isinstance(event.payload, ev.PodDeleted):
-            on_nodes.discard(event.payload.key)
-        total += (until - event.at) * bool(on_nodes)
+        match event.payload:
+            case ev.PodGroupDeleted():
+                break
+            case ev.PodGroupAdded() | ev.PodGroupUpdated() if event.payload.object:
+                spec = msgspec.json.decode(event.payload.object)["spec"]
+                minimum = spec["schedulingPolicy"]["gang"]["minCount"]
+            case ev.PodBound(pod=key):
+                running.add(key)
+            case ev.PodDeleted(key=key) | ev.PodEvicted(pod=key):
+                running.discard(key)
+        if len(running) >= minimum:
+            total += until - event.at
     return total
 
 
