@@ -117,7 +117,7 @@ class _RunIndex:
         self._bindings = [run.bound or 0 for run in self.runs]
         self._by_end = sorted(self.runs, key=_end_of)
         self._starts = sorted(start for run in self.runs if (start := _start_of(run)) is not None)
-        self._longest = list(accumulate(self.runs, _two_longest_on_different_nodes, initial=[]))
+        self._longest = list(accumulate(self.runs, _two_longest_on_different_nodes, initial=list[PodRun]()))
         self._periods = sorted(_period_starts(self.runs))
 
     def start_of_period(self, start: int) -> int:
