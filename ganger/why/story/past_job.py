@@ -1,10 +1,12 @@
 """Looks up the past of a story: the causes at its moments, and the rivals of its waits."""
 
 from collections.abc import Hashable
+from itertools import islice
 from typing import Final
 
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Action, Blame
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops
@@ -154,6 +156,21 @@ class PastJob:
         if not (cause and cause.needs_change) and len(self._moments) < MAX_MOMENTS:
             cause = self._causes[run.similarity_key] = self.cause_at(run.settled)
         return cause
+
+    def return_of_node(self, run: EventRun) -> StoredEvent | None:
+        """Return the change after which the node of the Pod in `run` was no longer lost, or None."""
+        case = self.case_at(run.settled)
+        pod = None if case is None else case.state.pods.get(run.objects[0][0].removeprefix("Pod/"))
+        if pod is None:
+            return None
+        changes = self.excerpt.cluster.log.history(
+            f"Node/{pod.node}", after=run.settled, until=self.excerpt.last_position
+        )
+        updates = (each for each in changes if each.type == ev.NodeUpdated.__name__)
+        for update in list(islice(updates, MAX_MOMENTS)):
+            if all(each.code != Code.STARTUP_NODE_NOT_READY for each in self.findings_at(update.position)):
+                return update
+        return None
 
     def earliest_unpruned_findings(self, position: int, end: StoredEvent | None) -> list[Finding]:
         """Return the findings at the first moment from `position` until `end` that is not pruned."""

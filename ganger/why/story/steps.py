@@ -45,6 +45,8 @@ class CauseFinder(Protocol):
 
     def cause_at(self, position: int) -> Finding | None: ...
 
+    def return_of_node(self, run: EventRun) -> StoredEvent | None: ...
+
 
 class UnrefusedWait(NamedTuple):
     """A period in which a job waited although nothing rejected it. `is_last`: no progress follows."""
@@ -100,6 +102,7 @@ def build_steps(
             maker.end_wait(run.first, _DELETED)
         if not run.is_of_others:
             maker.add_run(run, is_late=end is not None and run.first.position > end.position)
+        maker.end_wait_for_returned_node(following)
         has_ended |= run.first == end
         if not has_ended and (following is not None or not is_cut):
             maker.record_unrefused_wait(run, following)
@@ -139,6 +142,7 @@ class _StepMaker:
         self._pending: set[str] = set()
         self._has_no_pods = self._is_job = self._was_evicted = False
         self._assumed: EventRun | None = None
+        self._node_returns: dict[StoryStep | None, StoredEvent | None] = {}
 
     def add_run(self, run: EventRun, *, is_late: bool) -> None:
         steps, first = self.steps, run.payloads[0]
@@ -182,6 +186,12 @@ class _StepMaker:
     def end_wait(self, end: StoredEvent, ending: str) -> None:
         if self._wait is not None:
             self._wait.end, self._wait.ending, self._wait = end, ending, None
+
+    def end_wait_for_returned_node(self, following: EventRun | None) -> None:
+        """End the wait for a lost node that is back before `following`. No event of the job shows that."""
+        back = self._node_returns.get(self._wait)
+        if back is not None and (following is None or back.position < following.first.position):
+            self.end_wait(back, "its node was ready again")
 
     def record_unrefused_wait(self, run: EventRun, following: EventRun | None) -> None:
         """Record a wait between two event runs if the job lacks nodes or Pods, yet nothing rejects it."""
@@ -244,6 +254,8 @@ class _StepMaker:
         self.end_wait(run.first, _OTHER_CAUSE)
         self._wait = StoryStep(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
         steps.append(self._wait)
+        if cause is not None and cause.code == Code.STARTUP_NODE_NOT_READY:
+            self._node_returns[self._wait] = self._causes.return_of_node(run)
 
 
 _CAN_WANT_PODS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded, ev.ObjectObserved)
