@@ -102,3 +102,8 @@ def test_suspect_node(pods, nodes, fields, suspect):
     fields = {"at": 1, "cause": StopCause.CONTAINER_FAILED, "had_peers_elsewhere": True, **fields}
     stops = [Stop(pod_uid=pod, node=node, **fields) for pod, node in zip(pods, nodes, strict=True)]
     assert find_suspect_node(stops) == suspect
+
+
+def test_list_of_all_jobs_has_the_eviction_that_made_a_job_fail(ask):
+    _, out = ask(report("scale-down-fails-job", STOPPED_JOBS), "-A", "-o", "json")
+    assert "evicted by cluster-autoscaler" in out

@@ -51,6 +51,8 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
     told = {cause for each in findings for cause in _CAUSES_BY_CODE.get(each.code, ())}
     if fatal := stop_that_failed_job(case):
         told.add(fatal.cause)
+    if any(each.code == Code.CONTROLLER_PODS_FAILED for each in findings):
+        return StopConclusions(known)  # a queue evicts such a job again and again, whatever its timeout
     cures = [cure_for(case, stop) for stop in _last_stops_of_repeated_causes(known) if stop.cause not in told]
     if suspect := find_suspect_node(known.stops):
         cures.insert(0, suspect_node_cure(suspect))

@@ -70,7 +70,11 @@ class Case:
     @cached_property
     def stops(self) -> JobStops:
         """The job's stops. They are not looked up in a simulation, or where all jobs are asked about."""
-        if self.forked_at is not None or self.shared is not None:
+        return self.read_stops() if self.shared is None else JobStops()
+
+    def read_stops(self) -> JobStops:
+        """Return the job's stops even where all jobs are asked about, for a cause that depends on them."""
+        if self.forked_at is not None:
             return JobStops()
         from ganger.history.stops import stops_of_job
 

@@ -1,8 +1,7 @@
 """Determines which other jobs lose by a remedy, from its edits and its test. Nothing more is run."""
 
-import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -13,10 +12,8 @@ from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
 from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.job_gpus import loss_if_stopped
-from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
@@ -115,31 +112,11 @@ def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
 
 def _have_preempted_the_job(case: Case, pods: Sequence[Pod]) -> bool:
     """Return True if these Pods of another job, their group or their owner preempted this job."""
-    if not (named := case.cached(_possible_preemptor_names)):
+    if case.state.observed is None:
+        return False
+    preemptors = {stop.preemptor for stop in (case.original or case).stops.stops if stop.preemptor}
+    if not preemptors:
         return False
     records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_group_of(case.state, pod)))]
     owner = owning_job_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
-    return owner in named or any(not named.isdisjoint((each.uid, each.key, each.subject)) for each in records)
-
-
-def _possible_preemptor_names(case: Case) -> set[str]:
-    """Return all words that may name the job's preemptor: kube-scheduler and Kueue give a uid, KAI a key."""
-    if case.state.observed is None:
-        return set()
-    stops = (case.original or case).stops.stops
-    words = (
-        word.rstrip(".") for each in _preemption_messages(case) for word in re.findall(r"[\w./-]+", each)
-    )
-    return {*words, *(stop.preemptor for stop in stops[-1:] if stop.preemptor)}
-
-
-def _preemption_messages(case: Case) -> Iterator[str]:
-    if (queued := queued_workload(case)) is not None:
-        yield queued.condition("Preempted").get("message", "")
-    own = {each.uid for each in case.job.groups} | {each.uid for each in case.job.pods}
-    made_by_job = re.compile(rf"{re.escape(case.ref.name)}(-[0-9]+)?-[a-z0-9]{{5}}")  # such a Pod may be gone
-    for event in case.state.read_objects.get(KUBE_EVENT.name, {}).values():
-        if b"preempted" in event.body.lower() and event.key.startswith(f"{case.ref.namespace}/"):
-            about = event.manifest["about"]
-            if about["uid"] in own or made_by_job.fullmatch(about["name"]):
-                yield event.manifest["message"]
+    return owner in preemptors or any(each.subject in preemptors for each in records)

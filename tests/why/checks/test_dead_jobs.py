@@ -291,3 +291,9 @@ def test_simulated_group_whose_pods_failed_is_a_failed_group(sqlite_store):
 def test_failed_group_that_was_evicted_is_not_called_partly_scheduled(run_on):
     _, out = run_on(report(FAILED), "why", "workload/align", "-n", "ml")
     assert out.startswith("Workload ml/align does not run: its 3 Pods have failed Because")
+
+
+def test_failed_group_gets_no_cure_for_the_evictions_that_followed():
+    summary = answer(report(FAILED), "Workload/ml/align").stop_summary
+    assert summary.by_cause["evictedByQueue"] == 4
+    assert summary.cures == ()

@@ -15,6 +15,7 @@ from ganger.why.answer.headline import agreement_text_by_quote, warnings_not_yet
 from ganger.why.checks.runner import findings_of
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
+from support.commands.cli_world import Ganger
 from support.paths import DATA
 from support.questions.asking import answer, case_of, codes
 
@@ -133,3 +134,10 @@ def test_evict_event_is_not_repeated_among_the_extra_warnings():
     told = answer(saved("was-reclaimed"), TRAIN)
     assert "Evict" in {each.reason for each in told.warnings}
     assert "Evict" not in {each.reason for _, each in warnings_not_yet_shown(told, ())}
+
+
+def test_list_of_all_jobs_has_the_eviction(tmp_path, capsys, monkeypatch):
+    dump = tmp_path / "cluster.json"
+    dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": saved("was-reclaimed")}))
+    _, out, _ = Ganger(capsys, monkeypatch)("why", "-A", "-o", "json", "-f", str(dump))
+    assert "scheduling.evicted" in out

@@ -183,7 +183,8 @@ def stop_that_failed_job(case: Case) -> Stop | None:
     restarts = top is not None and top.restarts and not top.has_ended
     if restarts or part.facts.resume or failure.reason == "DeadlineExceeded":
         return None
-    recent = [stop for stop in case.stops.stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
+    stops = case.read_stops().stops
+    recent = [stop for stop in stops if -SECOND <= failure.since - stop.at <= _FAILS_AFTER_STOP_US]
     if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
         recent = recent[-1:] if _counts_evictions(part) else []
     last = next((stop for stop in reversed(recent) if stop.cause not in OWN_FAILURES), None)

@@ -115,9 +115,12 @@ class EvictedByKaiCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         gangs = list(kai_pod_groups(case))
-        if not (gangs and _needs_more_bound_pods(case) and case.stops.stops):
+        if not (gangs and _needs_more_bound_pods(case)):
             return
-        stop = case.stops.stops[-1]
+        may_be_evicted = case.shared is None or any(map(kai_last_start_time, gangs))
+        if not (may_be_evicted and (stops := case.read_stops().stops)):
+            return
+        stop = stops[-1]
         if stop.said is None or stop.said.reason != EVICT or stop.at < min(map(kai_last_start_time, gangs)):
             return
         is_preemption = stop.cause is StopCause.PREEMPTED_BY_SCHEDULER
@@ -129,7 +132,7 @@ class EvictedByKaiCheck(Check):
             summary=("KAI evicted its Pods", *preemptor, f" at {rfc3339(stop.at)}"),
             clauses=((_ACTIONS.get(action, "its Event says why"),),),
             said=stop.said,
-            is_detail=is_preemption,  # the headline has it
+            is_detail=is_preemption and case.shared is None,  # the headline has it
         )
 
 
