@@ -97,3 +97,5 @@ class JobStops(msgspec.Struct, frozen=True, kw_only=True):
     """The numbers of further stops, which only a counter shows."""
     is_complete: bool = False
     """Whether the source has followed the job's whole life. If not, the job had at least these stops."""
+    pods_deleted_since: int = 0
+    """How many Pods got a node after the last stop, if any, and were deleted, as by a suspension."""

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import JobStops, StopCause, StopSign
+from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -141,11 +141,17 @@ class _StopReader:
             self._read_events(pods - calm.keys())
             # Only an earlier Pod with the name of a calm Pod can have signs.
             self._read_events(calm, until=max((pod.manifest for pod in calm.values()), default=0))
-        if not any(map(_has_sign, self._stored.values())):
+        if not (any(map(_has_sign, self._stored.values())) or self._may_miss_deleted_pods()):
             return JobStops(is_complete=self._is_complete(self._known_creation_time()))
         if not self._is_dump:
             self._read_events(calm)
         return self._merge()
+
+    def _may_miss_deleted_pods(self) -> bool:
+        running = sum(pod.phase == "Running" for pod in self._job.bound)
+        if running >= (self._job.needed or 1):
+            return False
+        return any(each.type == ev.PodDeleted.__name__ for each in self._stored.values())
 
     def _is_calm(self, pod: Pod) -> bool:
         has_trouble = pod.key in self._state.read_objects.get(POD_STATUS.name, {})
@@ -228,9 +234,8 @@ class _StopReader:
         )
         facts = self._job.parts[0].facts if self._job.parts else None
         succeeded = facts.succeeded.since if facts and facts.succeeded else 0
-        return replace(
-            merged, stops=tuple(each for each in merged.stops if not 0 < succeeded <= each.at - SECOND)
-        )
+        stops = tuple(each for each in merged.stops if not 0 < succeeded <= each.at - SECOND)
+        return replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, runs))
 
     def _has_one_pod(self) -> bool:
         """Whether the job is a Job with a single completion. Other jobs may have been larger."""
@@ -308,6 +313,11 @@ class _StopReader:
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
+
+
+def _count_deleted_after(stops: Sequence[Stop], runs: Iterable[PodRun]) -> int:
+    bindings = (run.bound for run in runs if run.was_deleted and run.bound is not None)
+    return sum(not stops or bound > stops[-1].at for bound in bindings)
 
 
 def _has_sign(stored: StoredEvent) -> bool:

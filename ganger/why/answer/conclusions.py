@@ -144,6 +144,7 @@ def build_explanation(
         findings=tuple(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         stops=render_stops(concluded.stops.known, audience),
+        was_interrupted=concluded.stops.was_interrupted or UNSET,
         stop_summary=render_stop_summary(concluded.stops, audience),
         changes=render_changes(concluded.blame.changes, audience) or UNSET,
         changes_limits=concluded.blame.limits or UNSET,

@@ -221,6 +221,8 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     """By subject: what the cluster calls the groups that ganger makes of another system's gang."""
     stop_summary: StopSummary | UnsetType = UNSET
     """How often the job was preempted, evicted or restarted. Left out if no stop is known."""
+    was_interrupted: bool | UnsetType = UNSET
+    """True if the job has no known stop, but was suspended after its start or lost Pods that had nodes."""
 
     def title_of(self, subject: str, otherwise: str) -> str:
         return (self.titles or {}).get(subject, otherwise)
@@ -384,4 +386,5 @@ def explanation_at_level(explanation: Explanation, level: int) -> Brief:
         outlook=explanation.outlook,
         findings=explanation.findings,
         stop_summary=explanation.stop_summary,
+        was_interrupted=explanation.was_interrupted,
     )

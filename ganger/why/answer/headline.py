@@ -160,7 +160,8 @@ def describe_job_state(answer: Brief) -> str:
         return "has finished"
     if any(map(_says_job_has_failed, answer.findings)):
         return "has failed"
-    may_have_run = answer.stop_summary or any(each.code in _ENDED_PARTS for each in answer.findings)
+    has_ended_parts = any(each.code in _ENDED_PARTS for each in answer.findings)
+    may_have_run = answer.stop_summary or answer.was_interrupted or has_ended_parts
     if may_have_run and not answer.started:
         return "may not be running" if answer.started is None else "does not run"
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]

@@ -11,6 +11,7 @@ from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
 from ganger.why.case.case import Case
 from ganger.why.checks.shortage.demand import demand_of_whole_job
@@ -44,7 +45,7 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     if prospect.outlook is Outlook.WAITING:
         main = _with_standing(case, main)
     elif prospect.outlook is Outlook.UNKNOWN:
-        state = "does not run" if case.stops.stops else "has not started"
+        state = "does not run" if case.stops.stops or was_interrupted(case) else "has not started"
         main = replace(main, standing=f"{state} (ganger cannot tell whether waiting helps)")
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
 

@@ -38,13 +38,14 @@ class StopConclusions(NamedTuple):
     is_last_told: bool = False
     suspect_node: str | None = None
     cures: tuple[Remedy, ...] = ()
+    was_interrupted: bool = False
 
 
 def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outlook | None) -> StopConclusions:
     """Decide what the answer says about the job's stops. `outlook` is None for a job that has started."""
     known = case.stops
     if not (known.stops or known.undated):
-        return StopConclusions()
+        return StopConclusions(was_interrupted=outlook is not None and was_interrupted(case))
     from ganger.why.checks.common.stop_cures import cure_for, find_suspect_node, suspect_node_cure
     from ganger.why.checks.controller.ended import stop_that_failed_job
 
@@ -71,6 +72,14 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
     return concluded._replace(waits_after=last, is_last_told=True)
 
 
+def was_interrupted(case: Case) -> bool:
+    """Return True if Pods of the job were deleted from their nodes, or it was suspended after its start."""
+    if case.stops.pods_deleted_since or case.stops.is_complete:
+        return case.stops.pods_deleted_since > 0
+    jobs = (part.manifest for part in case.job.parts if part.ref.kind == "Job" and part.manifest)
+    return any(job.get("spec", {}).get("suspend") and job.get("status", {}).get("startTime") for job in jobs)
+
+
 def _last_stops_of_repeated_causes(known: JobStops) -> Iterator[Stop]:
     """Yield a stop for each cause that occurred more than once, the most frequent cause first."""
     last_by_cause = {stop.cause: stop for stop in known.stops}
@@ -88,7 +97,7 @@ def _has_recovered(case: Case, stop: Stop) -> bool:
     if any(pod.phase == "Pending" and pod.created_us <= replaced_by for pod in case.job.pods):
         return False
     replacements = sum(pod.created_us >= stop.at for pod in running)
-    return replacements >= max(len(stop.pods), 1)
+    return replacements + case.stops.pods_deleted_since >= max(len(stop.pods), 1)
 
 
 def render_stops(known: JobStops, audience: Audience) -> tuple[ShownStop, ...]:

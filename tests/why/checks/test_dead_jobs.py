@@ -295,5 +295,5 @@ def test_failed_group_that_was_evicted_is_not_called_partly_scheduled(run_on):
 
 def test_failed_group_gets_no_cure_for_the_evictions_that_followed():
     summary = answer(report(FAILED), "Workload/ml/align").stop_summary
-    assert summary.by_cause["evictedByQueue"] == 4
+    assert summary.by_cause["evictedByQueue"] == 5
     assert summary.cures == ()

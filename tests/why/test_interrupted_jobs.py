@@ -1,0 +1,65 @@
+"""The headline of a job that ran for 40 minutes, and then lost Pods."""
+
+import json
+from random import Random
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.stopped_jobs.cluster import PlayedCluster, timestamp
+from support.stopped_jobs.jobs import BatchJob
+from support.stores.empty_store import open_new_store
+
+
+@pytest.fixture
+def job(tmp_path):
+    store = open_new_store(tmp_path / "record.db")
+    played = BatchJob(PlayedCluster(store, Random(1)), "train")
+    played.cluster.wait(2400)
+    yield played
+    store.close()
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch):
+    return Ganger(capsys, monkeypatch)
+
+
+@pytest.fixture
+def ask_record(job, tmp_path, ganger):
+    def run(*words):
+        job.cluster.wait(5)
+        words = words or ("why", "job/train", "--at", timestamp(job.cluster.now))
+        _, out, _ = ganger("--store", str(tmp_path / "record.db"), *words, "-n", "team")
+        return " ".join(out.split())
+
+    return run
+
+
+def suspend(job):
+    job.cluster.update(job.job, spec={"suspend": True})
+    job.delete_pods()
+
+
+def test_suspended_job_does_not_run(job, ask_record, ganger, tmp_path):
+    suspend(job)
+    dump = tmp_path / "dump.json"
+    dump.write_text(json.dumps(job.cluster.dump()))
+    _, from_dump, _ = ganger("why", "job/train", "-n", "team", "-f", str(dump))
+    for out in (ask_record(), from_dump):
+        assert out.startswith("Job team/train does not run: it is suspended")
+        assert "Stopped" not in out
+
+
+def test_job_whose_pods_were_deleted_does_not_run(job, ask_record):
+    job.delete_pods()
+    assert ask_record().startswith("Job team/train does not run")
+
+
+def test_wait_does_not_follow_a_stop_after_which_the_job_ran_again(job, ask_record):
+    job.lose_member("preemptedByScheduler")
+    job.cluster.wait(2400)
+    job.delete_pods()
+    out = ask_record()
+    assert out.startswith("Job team/train does not run")
+    assert "Stopped once" in out
