@@ -294,6 +294,6 @@ def test_failed_group_that_was_evicted_is_not_called_partly_scheduled(run_on):
 
 
 def test_failed_group_gets_no_cure_for_the_evictions_that_followed():
-    summary = answer(report(FAILED), "Workload/ml/align").stop_summary
-    assert summary.by_cause["evictedByQueue"] == 5
+    summary = answer(report(FAILED), "PodGroup/ml/align").stop_summary
+    assert summary.by_cause["evictedByQueue"] == 4  # the first of 5 is a part of the failure
     assert summary.cures == ()
