@@ -54,7 +54,7 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_counter: bool = False
     """Whether the sign only recalls earlier stops, so that any other sign dates them better."""
     is_no_stop: bool = False
-    """Whether the sign shows that a Pod's phase Failed is no stop, as when a kubelet rejects a new Pod."""
+    """Whether the sign only qualifies others: a rejected new Pod, a refused eviction, or a silent node."""
     position: int = 0
     """The position of the log's first event with this sign, if its reader needs that."""
     said: Quoted | None = None

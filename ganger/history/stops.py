@@ -395,7 +395,7 @@ def _descendants(
 
 def _ended_by_signs(run: PodRun) -> PodRun:
     """End a run at its last disruption, since the source does not show its deletion."""
-    if times := [sign.at for sign in run.signs if sign.cause not in FAILURES]:
+    if times := [sign.at for sign in run.signs if sign.cause not in FAILURES and not sign.is_no_stop]:
         run.end(max(times), was_deleted=True)
     run.node = run.node or next((sign.node for sign in run.signs if sign.node), "")
     return run

@@ -144,6 +144,10 @@ def _parse_pod_event(said: Quoted) -> StopSign | None:
             return _sign(said, StopCause.EVICTED)
         case "ScaleDown" if "node scale down" in message:
             return _sign(said, StopCause.SCALED_DOWN)
+        case "ScaleDownFailed":
+            return replace(_sign(said, StopCause.SCALED_DOWN), is_no_stop=True)
+        case "NodeNotReady":
+            return replace(_sign(said, StopCause.NODE_LOST), is_no_stop=True)
         case "Disrupted" if message.startswith("Deleting the pod"):
             return _sign(said, StopCause.SCALED_DOWN)
         case "TaintManagerEviction" | "DeviceTaintManagerEviction" if message.startswith("Marking"):

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 
 _SAME_MOMENT_US: Final = 2 * SECOND
 """Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
@@ -193,7 +194,8 @@ def merge_signs(
     incidents.extend(
         each for each in _incidents_of_job(job_signs, runs) if not is_complete or _has_hit_pods(each, index)
     )
-    groups = _group_incidents(sorted(incidents, key=_incident_order), index, has_one_pod=has_one_pod)
+    incidents = sorted(_with_early_node_losses(incidents), key=_incident_order)
+    groups = _group_incidents(incidents, index, has_one_pod=has_one_pod)
     stops = tuple(_stops_of_groups(groups, index, find_preemptor))
     if undated := _undated_failures(incidents):
         # Each of these may have begun a new run.
@@ -224,13 +226,37 @@ def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
     if run.ended is None or run.has_succeeded:
         return None
     recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= run.ended - SLOW_END_US]
+    silent_since = _last_qualifier_time(recent, StopCause.NODE_LOST)
+    if refused_at := _last_qualifier_time(recent, StopCause.SCALED_DOWN):
+        recent = [sign for sign in recent if sign.cause is not StopCause.SCALED_DOWN or sign.at > refused_at]
+    recent = [sign for sign in recent if not sign.is_no_stop]
     if not recent or recent[0].at > run.ended + _SAME_MOMENT_US:
         return None
     timely = [sign for sign in recent if sign.at <= run.ended + _SAME_STOP_US]
     sign = replace(_most_specific(timely), at=recent[0].at)
     if sign.cause is StopCause.EVICTED and run.was_cordoned:
         return replace(sign, cause=StopCause.DRAINED)
+    if sign.cause is StopCause.NODE_LOST and silent_since:
+        # A Pod tolerates a silent node for some minutes before it is evicted.
+        return replace(sign, at=min(sign.at, silent_since))
     return sign
+
+
+def _last_qualifier_time(signs: Iterable[StopSign], cause: StopCause) -> int | None:
+    return max((sign.at for sign in signs if sign.is_no_stop and sign.cause is cause), default=None)
+
+
+def _with_early_node_losses(incidents: Sequence[_Incident]) -> Iterator[_Incident]:
+    """Date a node's silence by the members that failed just before, since they notice it first."""
+    failures = sorted(each.at for each in incidents if each.sign.cause in FAILURES)
+    for incident in incidents:
+        at = incident.at
+        run = incident.run
+        is_lost = incident.sign.cause is StopCause.NODE_LOST
+        if run and is_lost and _last_qualifier_time(run.signs, StopCause.NODE_LOST):
+            first = bisect_right(failures, max(at - _SAME_STOP_US, run.bound or 0))
+            at = min([at, *failures[first : first + 1]])
+        yield incident._replace(at=at)
 
 
 def _most_specific(signs: Sequence[StopSign]) -> StopSign:
@@ -292,8 +318,11 @@ def _incidents_of_job(signs: Sequence[StopSign], runs: Iterable[PodRun]) -> Iter
         yield _Incident(sign.at + delay, sign)
 
 
-def _incident_order(incident: _Incident) -> tuple[int, bool, tuple[str, ...]]:
-    return incident.at, incident.sign.cause in FAILURES, incident.source
+def _incident_order(incident: _Incident) -> tuple[int, bool, bool, tuple[str, ...]]:
+    """Sort by time. Within a moment, an exit that may only follow the end of a peer is the last."""
+    sign = incident.sign
+    is_plain_exit = sign.cause is StopCause.CONTAINER_FAILED and sign.detail != OOM_KILLED
+    return incident.at, sign.cause in FAILURES, is_plain_exit, incident.source
 
 
 def _group_incidents(

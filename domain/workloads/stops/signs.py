@@ -176,8 +176,11 @@ def _ending_sign(status: ManifestSection, first_exit: StopSign | None, seen_at: 
     )
     if target := status.first_true_condition("", DISRUPTION_TARGET):
         sign = disruptions.parse_disruption_target(target)
-        # A kubelet sets the condition only after the containers have ended.
-        return replace(sign, at=min(sign.at or failure.at, failure.at))
+        # A drain also evicts Pods that have long failed.
+        had_failed = first_exit is not None and sign.at > first_exit.at + _SAME_OCCURRENCE_US
+        if not (had_failed and sign.cause is StopCause.EVICTED):
+            # A kubelet sets the condition only after the containers have ended.
+            return replace(sign, at=min(sign.at or failure.at, failure.at))
     if target := status.first_true_condition(disruptions.KUEUE, "TerminationTarget"):
         eviction = target.reason.partition("WorkloadEvictedDueTo")[2]
         return (disruptions.parse_kueue_eviction(eviction, target) if eviction else None) or no_stop

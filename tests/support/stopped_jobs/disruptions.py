@@ -35,10 +35,19 @@ def scale_down(cluster, pod):
     evict(cluster, pod)
 
 
-def lose_node(cluster, pod):
+def silence_node(cluster, pod):
     silence = "Kubelet stopped posting node status."
     cluster.set_condition(cluster.node_of(pod), "Ready", "Unknown", "NodeStatusUnknown", silence)
     _retire_node(cluster, pod, "node.kubernetes.io/unreachable", "NoExecute")
+    cluster.emit(pod, "node-controller", "NodeNotReady", "Node is not ready", level="Warning")
+
+
+def lose_node(cluster, pod):
+    silence_node(cluster, pod)
+    evict_for_taint(cluster, pod)
+
+
+def evict_for_taint(cluster, pod):
     message = "Taint manager: deleting due to NoExecute taint"
     cluster.set_condition(pod, "DisruptionTarget", True, "DeletionByTaintManager", message)
     message = f"Marking for deletion Pod team/{name_of(pod)}"
