@@ -28,6 +28,7 @@ _CONDITION_TAINTS: Final = (
     "node.cloudprovider.kubernetes.io/shutdown",
     "node.cloudprovider.kubernetes.io/uninitialized",
 )
+_DOWN_NODE_TAINTS: Final = (*NOT_READY_TAINTS, "node.kubernetes.io/out-of-service")
 AUTOSCALER_TAINTS: Final = ("ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted")
 _LEAVING_NODE_TAINTS: Final = (*AUTOSCALER_TAINTS, "cloud.google.com/impending-node-termination")
 
@@ -130,3 +131,9 @@ def is_condition_taint(taint: Taint) -> bool:
 def is_safe_to_tolerate(taint: Taint) -> bool:
     """Return True if a taint marks a node's purpose, rather than a fault, a cordon or a shutdown."""
     return taint.key not in (CORDON_KEY, *_LEAVING_NODE_TAINTS) and not indicates_broken_node_or_device(taint)
+
+
+def deliberate_eviction_keys(taints: Iterable[Taint]) -> tuple[str, ...]:
+    """Return the keys of a node's NoExecute taints; none if one of them says that the node is down."""
+    keys = tuple(taint.key for taint in taints if taint.effect == NO_EXECUTE)
+    return () if any(key in _DOWN_NODE_TAINTS for key in keys) else keys

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -30,6 +31,7 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.stops.merging import FAILURES, PodRun, merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.domain.workloads.stops.pod_runs import PodRuns
@@ -224,7 +226,7 @@ class _StopReader:
             (objects[uid].created for uid in own if uid in objects), default=self._known_creation_time()
         )
         runs, job_signs = self._collect_signs(events, objects, own, created)
-        self._mark_cordoned(runs)
+        self._note_cordons_and_taints(runs)
         merged = merge_signs(
             runs,
             job_signs,
@@ -294,12 +296,13 @@ class _StopReader:
             runs = [_ended_by_signs(run) for run in runs]
         return runs, job_signs
 
-    def _mark_cordoned(self, runs: Iterable[PodRun]) -> None:
+    def _note_cordons_and_taints(self, runs: Iterable[PodRun]) -> None:
         log = self._cluster.log
         position_at = cache(log.position_at)
         questions: list[tuple[int, PodRun]] = []
         for run in runs:
-            eviction = next((sign for sign in run.signs if sign.cause is StopCause.EVICTED), None)
+            signs = (sign for sign in run.signs if sign.cause is StopCause.EVICTED or sign.detail == TAINTED)
+            eviction = next(signs, None)
             if eviction and run.node:
                 # Nodes have their own watch, and a list may have them after the Pods.
                 soon = position_at(self._stored[eviction.position].at + SECOND // 10)
@@ -310,6 +313,7 @@ class _StopReader:
             if run.node not in versions or versions[run.node].position > position:
                 versions[run.node] = _node_version_at(log, run.node, position)
             run.was_cordoned |= versions[run.node].is_cordoned
+            run.evicting_taints = run.evicting_taints or versions[run.node].evicting_taints
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
@@ -404,6 +408,7 @@ def _ended_by_signs(run: PodRun) -> PodRun:
 class _NodeVersion(NamedTuple):
     position: int = 0
     is_cordoned: bool = False
+    evicting_taints: tuple[str, ...] = ()
 
 
 def _node_version_at(log: EventLog, node: str, position: int) -> _NodeVersion:
@@ -412,5 +417,6 @@ def _node_version_at(log: EventLog, node: str, position: int) -> _NodeVersion:
             change = EVENT_READER.decode_event(stored.type, stored.line).payload
             if isinstance(change, ev.Added | ev.Updated) and change.object is not msgspec.UNSET:
                 spec = msgspec.json.decode(change.object).get("spec", {})
-                return _NodeVersion(stored.position, bool(spec.get("unschedulable")))
+                keys = deliberate_eviction_keys(map(parse_taint, spec.get("taints") or ()))
+                return _NodeVersion(stored.position, bool(spec.get("unschedulable")), keys)
     return _NodeVersion()

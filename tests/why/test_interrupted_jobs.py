@@ -63,3 +63,22 @@ def test_wait_does_not_follow_a_stop_after_which_the_job_ran_again(job, ask_reco
     out = ask_record()
     assert out.startswith("Job team/train does not run")
     assert "Stopped once" in out
+
+
+@pytest.mark.parametrize(
+    ("key", "words", "cause"),
+    [
+        ("example.com/upgrade", "(NoExecute taint example.com/upgrade) after 40m", "evicted"),
+        ("node.kubernetes.io/not-ready", "lost node", "nodeLost"),
+    ],
+)
+def test_only_the_taint_of_a_failed_node_means_a_lost_node(job, ask_record, key, words, cause):
+    cluster = job.cluster
+    pod = job.pods[0]
+    cluster.update(cluster.node_of(pod), spec={"taints": [{"key": key, "effect": "NoExecute"}]})
+    cluster.set_condition(pod, "DisruptionTarget", True, "DeletionByTaintManager")
+    cluster.delete_pod(pod)
+    assert words in ask_record()
+    cluster.add_node()  # a report ends at the last event
+    total = json.loads(ask_record("report", "--since", "2026-01-01", "-o", "json"))["total"]
+    assert total["stopsByCause"] == {cause: 1}

@@ -20,6 +20,8 @@ from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.domain.workloads.reporters.kubelet import KILLING, KUBELET, OOM_KILLED, parse_probe_kill
 
 KUEUE: Final = "kueue"
+TAINTED: Final = "NoExecute taint"
+"""The detail of an eviction for a taint. Only the node shows which taint it was."""
 RELEASED: Final = "released"
 """The detail of a stop in which a scheduler ended a gang that stayed below its minimum."""
 
@@ -27,7 +29,7 @@ _MANAGER: Final = "kube-controller-manager"
 _CONDITION_CAUSES: Final = {
     "DeletionByDeviceTaintManager": (StopCause.EVICTED, _MANAGER, "device taint"),
     "DeletionByPodGC": (StopCause.NODE_LOST, _MANAGER, ""),
-    "DeletionByTaintManager": (StopCause.NODE_LOST, _MANAGER, "NoExecute taint"),
+    "DeletionByTaintManager": (StopCause.NODE_LOST, _MANAGER, TAINTED),
     "EvictionByEvictionAPI": (StopCause.EVICTED, "", ""),
 }
 """The cause, the program and the detail, by the reason of a DisruptionTarget."""

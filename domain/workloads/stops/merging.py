@@ -19,6 +19,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 
 _SAME_MOMENT_US: Final = 2 * SECOND
@@ -65,6 +66,8 @@ class PodRun(msgspec.Struct, kw_only=True, omit_defaults=True):
     """Whether its success ended it."""
     was_cordoned: bool = False
     """Whether its node was cordoned when it was evicted."""
+    evicting_taints: tuple[str, ...] = ()
+    """The keys of its node's NoExecute taints when it was evicted for one, unless the node was down."""
     signs: tuple[StopSign, ...] = ()
 
     def add_sign(self, sign: StopSign) -> None:
@@ -239,6 +242,8 @@ def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
     if sign.cause is StopCause.NODE_LOST and silent_since:
         # A Pod tolerates a silent node for some minutes before it is evicted.
         return replace(sign, at=min(sign.at, silent_since))
+    if sign.detail == TAINTED and run.evicting_taints:
+        return replace(sign, cause=StopCause.EVICTED, detail=f"{TAINTED} {' or '.join(run.evicting_taints)}")
     return sign
 
 
