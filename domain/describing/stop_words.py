@@ -31,9 +31,7 @@ def cause_name(cause: StopCause) -> str:
 
 def describe_stop(stop: Stop) -> Phrase:
     """Return the words that follow the job's name, such as `was preempted by Job hot after 40m`."""
-    words = _describe_cause(stop)
-    if stop.ran_for is not None and stop.ran_for >= SECOND:
-        words = (*words, f" after {format_duration(stop.ran_for)}")
+    words = (*describe_stop_cause(stop), time_run_suffix(stop))
     if stop.cause is StopCause.PREEMPTED_BY_SCHEDULER and stop.detail:
         words = (*words, f" ({stop.detail})")
     return words
@@ -55,7 +53,13 @@ def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
     return (f"{victims} evicted at {rfc3339(stop.at)}{reason}",)
 
 
-def _describe_cause(stop: Stop) -> Phrase:
+def time_run_suffix(stop: Stop) -> str:
+    if stop.ran_for is None or stop.ran_for < SECOND:
+        return ""
+    return f" after {format_duration(stop.ran_for)}"
+
+
+def describe_stop_cause(stop: Stop) -> Phrase:
     node = f"node {stop.node}" if stop.node else "its node"
     container = f"container {stop.container}" if stop.container else "a container"
     detail = f" ({stop.detail})" if stop.detail else ""

@@ -156,23 +156,24 @@ def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp
     changes = [{"type": change, "object": each} for change in ("MODIFIED", "DELETED") for each in jobs]
     _load_changes(api, tmp_path, [*added(*before), *changes])
     history = f"{GANGER_V1}/namespaces/n41/jobs/old/history"
-    for told, bookkeeping in (
+    for told, stop in (
         (
             [
                 each.summary
                 for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).history_entries()
             ],
-            ["Workload job-old-75832 deleted"],
+            "",
         ),
         (
             [each["text"] for each in api.get(f"{history}?view=story")["items"]],
-            ["Workload job-old-75832 deleted"],
+            "; that was stop 1",
         ),
     ):
         assert [each for each in told if each.startswith("Workload") and " created" not in each] == [
             "Workload job-old-75832 admitted in ClusterQueue n41-a with flavor n41-h100",
-            "Workload job-old-75832 preempted by Job train, which has priority in the same ClusterQueue",
-            *bookkeeping,
+            "Workload job-old-75832 preempted by Job train, which has priority in the same ClusterQueue"
+            + stop,
+            "Workload job-old-75832 deleted",
         ]
     story = api.get(f"{history}?view=story")["items"]
     earlier = next(each["position"] for each in story if "preempted by" in each["text"]) - 1

@@ -61,7 +61,7 @@ def test_job_that_runs_again_exits_with_0_and_gets_the_cure_of_a_repeated_cause(
     code, out = ask(objects, "lws/chat", "-n", "ml")
     assert code == 0
     assert out.startswith("LeaderWorkerSet ml/chat has started")
-    assert "Stopped at least 6 times, each time by a restart" in out
+    assert "Stopped at least 6 times" in out
     assert "To prevent find out why Pod chat-0-1 fails" in out
 
 

@@ -150,10 +150,9 @@ def _describe_counts(known: JobStops, audience: Audience) -> str:
     if not is_last_typical:
         (name,) = names.values()
         return f"{total} ({name})"
-    if counts.total() == 1:
+    # Each restart may have had another cause.
+    if counts.total() == 1 or StopCause.RESTARTED_BY_OPERATOR in counts:
         return total
-    if StopCause.RESTARTED_BY_OPERATOR in counts:  # each restart may have had another cause
-        return f"{total}, each time by a restart"
     return f"{total}, for the same cause"
 
 

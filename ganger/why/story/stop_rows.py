@@ -4,7 +4,7 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.stop_words import describe_stop
+from ganger.domain.describing.stop_words import describe_stop, describe_stop_cause, time_run_suffix
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.stops import Stop
 from ganger.domain.kube.times import rfc3339
@@ -42,11 +42,17 @@ def stops_by_step(
     return by_step
 
 
-def stop_lines(stops: Sequence[NumberedStop], row_time: int, audience: Audience) -> Iterator[str]:
-    """Yield lines such as `stop 2: it was preempted by Job hot after 40m`. Many stops are only counted."""
+def stop_lines(stops: Sequence[NumberedStop], row: str, row_time: int, audience: Audience) -> Iterator[str]:
+    """Yield lines such as `stop 2: it was preempted by Job hot after 40m`.
+
+    A cause that the words of the `row` already give is left out. Many stops are only counted.
+    """
     shown = stops if len(stops) <= _MAX_LINES else stops[: _MAX_LINES - 1]
     for number, stop in shown:
         when = "" if abs(stop.at - row_time) <= PAUSE_US else f", at {rfc3339(stop.at)}"
-        yield f"stop {number}{when}: it {audience.render(describe_stop(stop))}"
+        if audience.render(describe_stop_cause(stop)).removeprefix("was ") in row:
+            yield f"that was stop {number}{when}{time_run_suffix(stop)}"
+        else:
+            yield f"stop {number}{when}: it {audience.render(describe_stop(stop))}"
     if more := len(stops) - len(shown):
         yield f"{more} more stops until {rfc3339(stops[-1].stop.at)}"

@@ -6,6 +6,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Fix
 from ganger.domain.findings.stops import OWN_FAILURES
+from ganger.domain.kube.times import SECOND
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -13,6 +14,7 @@ from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import is_sidecar_of
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
+_LONGEST_START_US: Final = 300 * SECOND
 _RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 
 
@@ -60,9 +62,11 @@ class CrashAtStartCheck(StartupCheck):
             remedy = untested_remedy(
                 Fix.READ_LOGS, f"read the log of {name}, and correct what it reports", logs
             )
+        ran_long = ended.began and ended.ended - ended.began > _LONGEST_START_US
+        crashed = "crashed" if ran_long else "crashed at the start"
         return PodFault(
             self.codes[is_init],
-            "failed in an init container" if is_init else "crashed at the start",
+            "failed in an init container" if is_init else crashed,
             ((f"{name} {why}",), *([] if container.failure else [(_RESTARTED,)])),
             remedy,
             quote,
