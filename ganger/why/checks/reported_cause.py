@@ -77,8 +77,9 @@ def with_scheduler_message(case: Case, findings: list[Finding]) -> list[Finding]
     said = message.said
     rest = findings[findings.index(main) :]
     lacks_cause = main.status is Effect.UNKNOWN or main.code == Code.SCHEDULING_NO_SCHEDULER
+    # `with_reported_cause` quotes a refusal, and a warning beside it is shown as a warning.
     is_superseded = main.said is not None and (
-        main.said.since > said.last or main.said.message == said.message
+        message.is_warning or main.said.since > said.last or main.said.message == said.message
     )
     if message.is_routine or is_superseded or not lacks_cause:
         is_quotable = main.said is None and not message.is_of_earlier_pod

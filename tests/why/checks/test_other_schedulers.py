@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from support.questions.asking import STOPPED_JOBS, answer
+from support.questions.asking import STOPPED_JOBS, answer, report
 
 JOB = "RayJob/ml/embed"
 NO_QUOTA = "Request does not fit in queue root.ml"
@@ -52,3 +52,9 @@ def test_a_normal_event_is_quoted_and_is_no_warning(reason, message, code):
     main = explanation.findings[0]
     assert (main.code, main.said.message) == (code, message)
     assert not explanation.warnings
+
+
+def test_a_warning_does_not_replace_the_refusal_or_bring_advice_about_an_extenders_resources():
+    explanation = answer(report("hami-two-of-one-card"), "Job/lab/finetune", forks=100)
+    assert "node unregistered" in explanation.findings[0].said.message
+    assert "add a node" not in str(explanation.would_help)
