@@ -47,6 +47,10 @@ class Settings:
     """The kinds of job that `--kinds` declares; None if it is not given."""
 
     @property
+    def reads_running_cluster(self) -> bool:
+        return self.observed is not None and not self.observed.files
+
+    @property
     def overrides(self) -> Overrides:
         """The kubeconfig entries that the flags of `kubectl ganger` override."""
         return NO_OVERRIDES if self.observed is None else self.observed.overrides

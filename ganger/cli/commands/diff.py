@@ -25,13 +25,11 @@ from ganger.domain.describing.difference import StateDifference
     "--to",
     "until",
     type=options.MomentOrFileParam(),
-    help="The later moment or file; default: now, in a store or with --context.",
+    help="The later moment or file; default: the end of the log, or now with --context.",
 )
 @options.output_option("json", "wide")
 @options.server_option
-@options.context_option
-@options.kubeconfig_option
-@options.kinds_option
+@options.cluster_source_options("-f", files="--filename")
 @pass_settings
 def command(
     settings: Settings,
@@ -39,8 +37,6 @@ def command(
     until: str | Path | None,
     output: str | None,
     server: str | None,
-    context: str | None,
-    kubeconfig: Path | None,
 ) -> int:
     """Print what changed between two points in time.
 
@@ -50,9 +46,10 @@ def command(
     """
     from ganger.cli.text.difference import render_difference
 
-    asked = ObservedCluster(context=context, kubeconfig=kubeconfig, overrides=settings.overrides)
-    running = settings.observed if asked == ObservedCluster() else asked
+    running = settings.observed if settings.reads_running_cluster else None
     if isinstance(since, Path):
+        if options.is_option_given("sources"):
+            raise click.UsageError("with -f, --since and --until must be moments of that log, not files")
         difference = _diff_from_saved_file(since, until, running, settings, server=server)
     elif isinstance(until, Path) or running is not None:
         raise click.UsageError("a running cluster or a file has no past: --from must be a file, too")
