@@ -14,12 +14,15 @@ from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
+from ganger.sources.saved.objects import parse_documents
+from ganger.sources.saved.parts import TextPart
 from ganger.sources.saved.reader import SavedFile
 
 DUMP_FIELD: Final = "ganger"
 """The field of a List in which `ganger dump` writes `DumpMetadata`."""
 
 _MAX_EMPTY_LIST_BYTES: Final = 300
+_YAML_HEADER: Final = re.compile(rb"^%b:(?=\s).*(?:\n(?![^\s#]).*)*" % DUMP_FIELD.encode(), re.MULTILINE)
 _EMPTY: Final = re.compile(rb"""\bitems"?\s*:\s*\[\s*\]""")
 _KIND: Final = re.compile(rb"""\bkind"?\s*:\s*"?(\w*)List\b""")
 _CLASS_NAME: Final = re.compile(rb'"deviceClassName":\s*"([^"]+)"')
@@ -50,11 +53,8 @@ class _Frame(msgspec.Struct):
 def read_dump_metadata(file: SavedFile) -> list[DumpMetadata]:
     """Return the metadata of each list in `file` that `ganger dump` has written. Raises BadRequest."""
     facts = []
-    for part in (each for each in file.parts if each.is_json):
-        text = memoryview(file.content)[part.start : part.end] if part.listed is None else part.listed.frame
-        written = None
-        with suppress(msgspec.DecodeError, UnicodeError, RecursionError):  # reading its objects reports that
-            written = msgspec.json.decode(text, type=_Frame).facts
+    for part in file.parts:
+        written = _header_in_json(file, part) if part.is_json else _header_in_yaml(file, part)
         if isinstance(written, dict):
             try:
                 facts.append(msgspec.convert(written, DumpMetadata))
@@ -62,6 +62,20 @@ def read_dump_metadata(file: SavedFile) -> list[DumpMetadata]:
             except ValueError as error:
                 raise BadRequest(f"{file.name}: {DUMP_FIELD}: Invalid value: {error}") from error
     return facts
+
+
+def _header_in_json(file: SavedFile, part: TextPart) -> object:
+    text = memoryview(file.content)[part.start : part.end] if part.listed is None else part.listed.frame
+    with suppress(msgspec.DecodeError, UnicodeError, RecursionError):  # reading its objects reports that
+        return msgspec.json.decode(text, type=_Frame).facts
+    return None
+
+
+def _header_in_yaml(file: SavedFile, part: TextPart) -> object:
+    """Parse the field DUMP_FIELD before the `items` of a List, without going through the items."""
+    items = file.content.find(b"\nitems:", part.start, part.end)
+    header = _YAML_HEADER.search(file.content, part.start, items) if items >= 0 else None
+    return None if header is None else parse_documents(header[0], file.name, part)[0][DUMP_FIELD]
 
 
 def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:

@@ -1,0 +1,84 @@
+"""Turns the stored Events and the verdicts of a log back into Kubernetes Events."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, TypeAlias
+
+from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
+from ganger.domain.log.observed_events import VerdictObserved
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import POD_SCHEDULED
+from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
+from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
+from ganger.worker.cluster import Cluster
+
+Verdicts: TypeAlias = Mapping[str, VerdictObserved]
+"""The newest verdicts on one Pod or group, by the type of their condition."""
+
+
+def newest_verdicts(cluster: Cluster, state: State) -> Mapping[str, Verdicts]:
+    """Return the verdicts on other systems' gangs, and on Pods that wait or are evicted, by subject."""
+    uids = {pod.subject: pod.uid for pod in state.pods.values() if pod.node is None or pod.disruption}
+    groups = (*state.groups.values(), *state.composites.values())
+    uids |= {group.subject: group.uid for group in groups if group.foreign}
+    newest: dict[str, dict[str, VerdictObserved]] = {}
+    for subject, stored in cluster.log.events_with_their_subject(list(uids), until=state.position):
+        if stored.type == VerdictObserved.__name__:
+            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
+            assert isinstance(verdict, VerdictObserved)
+            if (verdict.subject, verdict.uid) == (subject, uids[subject]):
+                newest.setdefault(subject, {})[verdict.condition] = verdict
+    return newest
+
+
+def events_of_verdicts(manifest: dict[str, Any], verdicts: Verdicts) -> Iterator[dict[str, Any]]:
+    """Yield an Event about the object `manifest` for each verdict that an Event has given or counted."""
+    metadata = manifest["metadata"]
+    for condition, verdict in verdicts.items():
+        if not verdict.attempts:
+            continue
+        reporter, reason = verdict.scheduler, verdict.reason
+        if condition == POD_SCHEDULED:
+            reason = "FailedScheduling"
+        elif condition == SCHEDULED:
+            reason = "Unschedulable"
+        elif reporter == "kueue":
+            reporter = "kueue-admission"
+            reason = "Pending" if condition == ADMITTED else reason
+        name = f"{metadata['name']}.{manifest['kind']}.{condition}".lower()
+        about = {field: manifest[field] for field in ("apiVersion", "kind")}
+        yield restore_event(
+            {
+                "metadata": {"name": name, "namespace": metadata["namespace"]},
+                "about": about | {"name": metadata["name"], "uid": verdict.uid},
+                "by": reporter,
+                "reason": reason,
+                "message": verdict.message,
+                "count": verdict.attempts,
+                "since": verdict.since,
+                "last": verdict.last or verdict.since,
+            }
+        )
+
+
+def restore_event(stored: dict[str, Any]) -> dict[str, Any]:
+    """Return the Kubernetes Event for an object of the kind KUBE_EVENT."""
+    metadata = stored["metadata"]
+    if eviction := stored.get("eviction"):
+        notes = {name: eviction[field] for name, field in EVICTION_ANNOTATIONS.items() if field in eviction}
+        metadata = metadata | {"annotations": notes}
+    is_normal = "isNote" in stored or stored["reason"] in ROUTINE
+    return {
+        "apiVersion": "v1",
+        "kind": KUBE_EVENT.name,
+        "metadata": metadata,
+        "involvedObject": stored["about"] | {"namespace": metadata["namespace"]},
+        "type": "Normal" if is_normal else "Warning",
+        "reason": stored["reason"],
+        "message": stored.get("message", ""),
+        "reportingComponent": stored["by"],
+        "count": stored.get("count", 1),
+        "firstTimestamp": strip_zero_micros(rfc3339_micro(stored["since"])),
+        "lastTimestamp": strip_zero_micros(rfc3339_micro(stored["last"])),
+    }

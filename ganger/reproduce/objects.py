@@ -1,0 +1,135 @@
+"""Turns a State back into the objects of a dump.
+
+This is the reverse of `domain/observing/`. A log has the status of a Pod, the verdicts of schedulers and the
+gangs of other systems in forms of its own, which no reader of files accepts. What only the history of a log
+shows is lost, so a caller that needs the same answer must ask the result again.
+"""
+
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
+from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, NODE, WORKLOAD
+from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
+from ganger.domain.observing.observer import Observation
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.read_objects import REPORT_KINDS
+from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.read_kinds.published_policy import (
+    LEASE,
+    LEASE_NAMESPACE,
+    POLICY,
+    policy_annotation,
+)
+from ganger.reproduce.foreign_gangs import restore_foreign_gang
+from ganger.reproduce.kube_events import Verdicts, events_of_verdicts, newest_verdicts, restore_event
+from ganger.sources.reading.dump_writer import trim_for_dump
+from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import Record, as_api_object, records_of
+
+
+def dump_of(cluster: Cluster, state: State, now: int) -> dict[str, Any]:
+    """Return the List that `ganger dump` would have written for `state` at the time `now`."""
+    header = msgspec.json.decode(msgspec.json.encode(_header_of(state, now)))
+    return {"apiVersion": "v1", "kind": "List", DUMP_FIELD: header, "items": _objects_of(cluster, state)}
+
+
+def _header_of(state: State, now: int) -> DumpMetadata:
+    time = strip_zero_micros(rfc3339_micro(now))
+    observed = state.observed
+    if observed is None:  # a simulated cluster has no objects but those in its log
+        return DumpMetadata(time=time, listed=tuple(AskedKind(kind.name) for kind in (NODE, *CLAIM_KINDS)))
+    return DumpMetadata(
+        time=time,
+        cluster=observed.cluster,
+        minor_version=observed.minor,
+        listed=tuple(AskedKind(*each) for each in sorted(state.listed)),
+        lacks=observed.lacks,
+    )
+
+
+def _objects_of(cluster: Cluster, state: State) -> list[dict[str, Any]]:
+    """Return the objects kind by kind, each kind in the order of arrival, which breaks ties in queues."""
+    objects = {_identity_of(each): each for each in (*_policy_leases(state), *_read_only_objects(state))}
+    events = sorted(state.read_objects.get(KUBE_EVENT.name, {}).values(), key=lambda each: each.revision)
+    reports = [restore_event(each.manifest) for each in events]
+    verdicts = newest_verdicts(cluster, state)
+    for kind in KINDS:
+        records = records_of(state, kind.name).values()
+        manifests = cluster.manifests_at([record.manifest for record in records])
+        for record in records:
+            own_verdicts = verdicts.get(f"{kind.name}/{record.key}", {})
+            restored = _restore_object(state, record, manifests[record.manifest], own_verdicts)
+            if restored is not None:
+                objects[_identity_of(restored)] = _trim_object(restored)
+                reports += events_of_verdicts(restored, own_verdicts)
+    return [*objects.values(), *reports]
+
+
+def _identity_of(manifest: dict[str, Any]) -> tuple[str, ...]:
+    metadata = manifest["metadata"]
+    return manifest["apiVersion"], manifest["kind"], metadata.get("namespace", ""), metadata["name"]
+
+
+def _read_only_objects(state: State) -> Iterator[dict[str, Any]]:
+    """Yield jobs, queues and the like. Even with `--keep all`, a log has only their declared fields."""
+    for kind, objects in state.read_objects.items():
+        if kind not in REPORT_KINDS:
+            for each in objects.values():
+                yield {field: value for field, value in each.manifest.items() if field != SUMMARY}
+
+
+def _policy_leases(state: State) -> Iterator[dict[str, Any]]:
+    """Yield the Leases on which `ganger schedule` publishes its policy: a file has no configuration."""
+    if state.policy is None:
+        return
+    for scheduler in state.schedules or state.config.scheduler_names:
+        annotations = {POLICY: policy_annotation(state.config, "ganger")}
+        yield {
+            "apiVersion": LEASE.kind.api_version,
+            "kind": LEASE.kind.name,
+            "metadata": {"name": scheduler, "namespace": LEASE_NAMESPACE, "annotations": annotations},
+            "spec": {"holderIdentity": "ganger"},
+        }
+
+
+def _restore_object(
+    state: State, record: Record, manifest: dict[str, Any], verdicts: Verdicts
+) -> dict[str, Any] | None:
+    """Return the object as its cluster has it; None for a group that ganger derives from other objects."""
+    if isinstance(record, Group) and record.foreign:
+        return restore_foreign_gang(state, record, manifest, verdicts)
+    restored = as_api_object(record, manifest)
+    del restored["metadata"]["resourceVersion"]
+    if version := alpha_version_of(manifest["metadata"].get("annotations")):
+        if version == V1ALPHA1 and isinstance(record, Group):
+            return None
+        restored["apiVersion"] = f"{WORKLOAD.group}/{version}"  # the version decides which rules apply
+    if isinstance(record, Pod):
+        if "schedulingGroup" not in manifest["spec"]:
+            restored["spec"].pop("schedulingGroup", None)
+        _add_trouble_status(restored, stored_trouble_status(state, record) or {})
+    return restored
+
+
+def _add_trouble_status(pod: dict[str, Any], trouble: dict[str, Any]) -> None:
+    """Merge what the kubelet reports into the status of `pod`."""
+    conditions = (*pod["status"].get("conditions", ()), *trouble.get("conditions", ()))
+    pod["status"] |= trouble
+    if conditions:
+        pod["status"]["conditions"] = list({each.get("type"): each for each in conditions}.values())
+
+
+def _trim_object(manifest: dict[str, Any]) -> dict[str, Any]:
+    """Drop what a dump lacks, such as `env`. Simulated clusters and records with `--keep all` have it."""
+    api_group, _, version = manifest["apiVersion"].rpartition("/")
+    text = msgspec.Raw(msgspec.json.encode(manifest))
+    trimmed = trim_for_dump(Observation("ADDED", api_group, manifest["kind"], text, version=version))
+    assert trimmed is not None, "only Events are left out"
+    return trimmed
