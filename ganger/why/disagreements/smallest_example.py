@@ -11,7 +11,7 @@ Pods that affinity or spread rules count stay in both cases, with their nodes. S
 domains, too, so with them all nodes stay.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from itertools import count
 from typing import Final
 
@@ -24,6 +24,7 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.why.disagreements.halving import drop_unneeded
 from ganger.why.disagreements.minimal_manifests import (
     Manifest,
     device_manifests,
@@ -53,23 +54,12 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
             return (), "no manifests: the difference depends on what manifests cannot say, such as a deletion"
     except Refused as error:
         return (), f"no manifests: ganger does not admit the objects: {error}"
-    needed = _drop_unneeded_names(
+    needed = drop_unneeded(
         example.optional, lambda kept: not example.is_over_budget and example.reproduces(kept)
     )
     return tuple(
         example.manifests(needed)
     ), "fewer manifests may show it, too" if example.is_over_budget else ""
-
-
-def _drop_unneeded_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
-    """Shrink `names` while `enough` still accepts them, removing large chunks first, then single names."""
-    size = len(names)
-    while size:
-        for start in reversed(range(0, len(names), size)):
-            if enough(fewer := [*names[:start], *names[start + size :]]):
-                names = fewer
-        size //= 2
-    return names
 
 
 class _Example:

@@ -1,0 +1,90 @@
+"""Which objects of a dump are removed together: those of one job, and those on one node."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
+from ganger.history.lookup.jobs import all_jobs, top_level_job_of
+from ganger.worker.cluster import Cluster
+
+
+class Belonging:
+    """Sorts objects, given by their indexes, into `jobs`, `nodes` and `others`, which may be removed.
+
+    Objects that owners or a gang connect are one job. The asked job, and the nodes of its Pods, are left out.
+    An Event goes with its object, and is also among the `others`.
+    """
+
+    def __init__(self, cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]], job: Ref) -> None:
+        self._parents: dict[Ref, Ref] = {}
+        for one, other in _links(cluster, state, objects):
+            self._parents[self._root_of(one)] = self._root_of(other)
+        families: dict[Ref, set[int]] = defaultdict(set)
+        on_node: dict[str, set[int]] = defaultdict(set)
+        for index, each in enumerate(objects):
+            families[self._root_of(_subject_of(each))].add(index)
+            if node := _node_of(state, each):
+                on_node[node].add(index)
+        events = {index for index, each in enumerate(objects) if each["kind"] == "Event"}
+        own = families.pop(self._root_of(_as_in_manifest(job)), set()) - events
+        roots = (self._root_of(_as_in_manifest(each)) for each in all_jobs(cluster, state, None))
+        self.jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
+        # The emptiest nodes tend to decide the answer. Side by side, they let large halves go.
+        self.nodes = sorted(filter(own.isdisjoint, on_node.values()), key=len)
+        self._pods = {index for index, each in enumerate(objects) if each["kind"] == POD.name}
+        placed = set[int]().union(*on_node.values())
+        self.jobs_without_nodes = list(filter(placed.isdisjoint, self.jobs))
+        in_jobs = own.union(*self.jobs) - events
+        self.others = [
+            {index} for index, each in enumerate(objects) if index not in in_jobs and each["kind"] != NODE.name
+        ]
+
+    def jobs_emptied(self, kept: Collection[int]) -> set[int]:
+        """Return the objects of the jobs that had Pods, and have none among `kept`."""
+        kept_pods = self._pods.intersection(kept)
+        return set[int]().union(*(job for job in self.jobs if job & self._pods and not job & kept_pods))
+
+    def _root_of(self, ref: Ref) -> Ref:
+        while (parent := self._parents.get(ref, ref)) != ref:
+            self._parents[ref] = self._parents.get(parent, parent)
+            ref = parent
+        return ref
+
+
+def _links(cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[Ref, Ref]]:
+    """Yield each object with each of its owners, and each Pod and group with its job and its gang."""
+    for each in objects:
+        ref = _subject_of(each)
+        for owner in each["metadata"].get("ownerReferences") or ():
+            if owner.get("kind") != NODE.name:
+                yield ref, Ref(owner.get("kind", ""), ref.namespace, owner.get("name", ""))
+        record = state.pods.get(ref.key) if ref.kind == POD.name else state.group_of(ref.subject)
+        if record is None:
+            continue
+        yield ref, _as_in_manifest(top_level_job_of(cluster, state, record))
+        if (root := root_group_of(state, record)) is not None:
+            yield ref, Ref.parse(root.subject)
+
+
+def _subject_of(manifest: Mapping[str, Any]) -> Ref:
+    """Return the reference to an object, or to the object that an Event is about."""
+    names = manifest.get("involvedObject") or manifest.get("regarding") or manifest["metadata"]
+    return Ref(names.get("kind", manifest["kind"]), names.get("namespace") or "", names.get("name", ""))
+
+
+def _node_of(state: State, manifest: Mapping[str, Any]) -> str | None:
+    ref = _subject_of(manifest)
+    if ref.kind in (NODE.name, "CSINode"):
+        return ref.name
+    if ref.kind == POD.name and ref.key in state.pods:
+        return state.pods[ref.key].bound_to
+    spec = manifest.get("spec")
+    return spec.get("nodeName") if isinstance(spec, dict) else None
+
+
+def _as_in_manifest(job: Ref) -> Ref:
+    return Ref(job.kind.partition(".")[0], job.namespace, job.name)

@@ -1,0 +1,169 @@
+"""Reduces a cluster to the fewest objects and fields that still give a job's answer.
+
+Each trial writes a dump and asks it as `why -f` does. A job or a node goes if the answer stays the same.
+Anything else goes only if the cause also keeps its words and no problem is added: without its queue or its
+claim, a job could have the same cause code for a reason that the real cluster never had.
+"""
+
+import math
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import partial
+from hashlib import sha256
+from itertools import count
+from typing import Any, Literal
+
+import msgspec
+
+from ganger.domain.errors import GangerError
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.state import State
+from ganger.reproduce.answers import Answer, answer_of, answer_of_dump
+from ganger.reproduce.belonging import Belonging
+from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
+from ganger.reproduce.objects import dump_of
+from ganger.why.disagreements.halving import drop_unneeded
+from ganger.worker.cluster import Cluster
+
+
+class NotReproducible(GangerError):
+    """Objects alone do not give the job's answer, since its cause is in the log or the configuration."""
+
+
+@dataclass(frozen=True)
+class Reproduction:
+    """A List that gives `answer` for `job`. With `stopped_by`, a smaller one may exist."""
+
+    dump: dict[str, Any]
+    job: Ref
+    answer: Answer
+    objects_before: int
+    trials: int
+    stopped_by: Literal["deadline", "interrupt"] | None = None
+
+
+def reproduce(
+    cluster: Cluster,
+    state: State,
+    now: int,
+    job: Ref,
+    *,
+    deadline: float | None = None,
+    on_progress: Callable[[int, int], None] = lambda trials, objects: None,
+) -> Reproduction:
+    """Return the smallest dump with the answer that `job` has in `state` at `now`.
+
+    After `deadline` seconds, or on KeyboardInterrupt, return the smallest so far. `on_progress` gets the
+    numbers of trials and of remaining objects. Raises NotReproducible, and the GangerErrors of `why`.
+    """
+    end = math.inf if deadline is None else time.monotonic() + deadline
+    wanted = answer_of(cluster, job, state.position, now)
+    dump = dump_of(cluster, state, now)
+    search = _Search(dump, job, require_answer(dump, job, wanted), end, on_progress)
+    stopped_by: Literal["deadline", "interrupt"] | None = None
+    try:
+        search.run(Belonging(cluster, state, dump["items"], job))
+    except _DeadlinePassed:
+        stopped_by = "deadline"
+    except KeyboardInterrupt:
+        stopped_by = "interrupt"
+    smallest = dump | {"items": list(search.objects.values())}
+    answer = require_answer(smallest, job, wanted)
+    return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by)
+
+
+def require_answer(dump: dict[str, Any], job: Ref, wanted: Answer) -> Answer:
+    """Read `dump` and return its answer. Raises NotReproducible unless that is the `wanted` one."""
+    answer = answer_of_dump(dump, job)
+    if answer != wanted:
+        raise NotReproducible(
+            f'objects cannot hold the cause for {job.kind} {job.key}: its answer is "{wanted}",'
+            f' but its cluster\'s objects alone give "{answer}"'
+        )
+    return answer
+
+
+class _DeadlinePassed(Exception):
+    """Ends the search."""
+
+
+class _Search:
+    """Shrinks `objects`, which give the answer at all times. Their keys are their indexes in the dump."""
+
+    def __init__(
+        self, dump: dict[str, Any], job: Ref, answer: Answer, end: float, on_progress: Callable[[int, int], None]
+    ) -> None:
+        self.objects: dict[int, dict[str, Any]] = dict(enumerate(dump["items"]))
+        self.trials = 0
+        self._dump = dump
+        self._job = job
+        self._answer = answer
+        self._end = end
+        self._on_progress = on_progress
+        self._answers: dict[bytes, Answer] = {}
+
+    def run(self, belonging: Belonging) -> None:
+        """Remove objects and fields until nothing more can go."""
+        # In a full cluster, no running job can go without freeing room. To try each would read the whole
+        # cluster once for each job. So they are first tried all at once, and then with their nodes.
+        self._remove([set[int]().union(*belonging.jobs)])
+        self._remove(belonging.jobs_without_nodes)
+        self._remove(belonging.nodes, along=belonging.jobs_emptied)
+        before = None
+        while before != self.objects:
+            before = self.objects
+            self._remove(belonging.jobs)
+            self._remove(belonging.nodes)
+            self._remove(belonging.others, same_words=True)
+            if before == self.objects:
+                self._drop_fields()
+
+    def _remove(
+        self,
+        units: Sequence[set[int]],
+        *,
+        along: Callable[[set[int]], set[int]] = lambda kept: set(),
+        same_words: bool = False,
+    ) -> None:
+        """Remove the `units` that are not needed. `along` says what else goes, given what is kept."""
+        units = [unit for unit in units if not self.objects.keys().isdisjoint(unit)]
+        outside = set(self.objects).difference(*units)
+
+        def is_enough(fewer: Sequence[set[int]]) -> bool:
+            kept = outside.union(*fewer)
+            kept -= along(kept)
+            objects = {index: each for index, each in self.objects.items() if index in kept}
+            return self._try(objects, same_words=same_words)
+
+        drop_unneeded(units, is_enough)
+
+    def _drop_fields(self) -> None:
+        """Drop the fields that are not needed, the outer ones first."""
+        for depth in count(2):
+            paths = optional_fields(self.objects.values())
+            if all(len(path) < depth for path in paths):
+                return
+            at_depth = [path for path in paths if len(path) == depth]
+            drop_unneeded(at_depth, partial(self._try_fields, set(at_depth)))
+
+    def _try_fields(self, paths: set[FieldPath], kept: Sequence[FieldPath]) -> bool:
+        thinner = without_fields(self.objects.values(), paths.difference(kept))
+        return self._try(dict(zip(self.objects, thinner, strict=True)), same_words=True)
+
+    def _try(self, objects: dict[int, dict[str, Any]], *, same_words: bool) -> bool:
+        """Take `objects` as the smallest so far, and return True, if they give the answer."""
+        if time.monotonic() >= self._end:
+            raise _DeadlinePassed
+        items = msgspec.json.encode(list(objects.values()))
+        digest = sha256(items).digest()
+        if digest not in self._answers:
+            self._on_progress(self.trials, len(self.objects))
+            self._answers[digest] = answer_of_dump(self._dump | {"items": msgspec.Raw(items)}, self._job)
+            self.trials += 1
+        answer = self._answers[digest]
+        is_same = answer.reads_like(self._answer) if same_words else answer == self._answer
+        if is_same:
+            self.objects = objects
+            self._answer = answer
+        return is_same

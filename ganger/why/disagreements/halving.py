@@ -1,0 +1,17 @@
+"""Shrinks a list by halving, for as long as a test accepts what is left."""
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+def drop_unneeded(items: Sequence[T], enough: Callable[[Sequence[T]], bool]) -> Sequence[T]:
+    """Shrink `items` while `enough` accepts them: large chunks first, then single items, from the end."""
+    size = len(items)
+    while size:
+        for start in reversed(range(0, len(items), size)):
+            if enough(fewer := [*items[:start], *items[start + size :]]):
+                items = fewer
+        size //= 2
+    return items
