@@ -19,7 +19,9 @@ class Belonging:
     An Event goes with its object, and is also among the `others`.
     """
 
-    def __init__(self, cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]], job: Ref) -> None:
+    def __init__(
+        self, cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]], job: Ref
+    ) -> None:
         self._parents: dict[Ref, Ref] = {}
         for one, other in _links(cluster, state, objects):
             self._parents[self._root_of(one)] = self._root_of(other)
@@ -40,7 +42,9 @@ class Belonging:
         self.jobs_without_nodes = list(filter(placed.isdisjoint, self.jobs))
         in_jobs = own.union(*self.jobs) - events
         self.others = [
-            {index} for index, each in enumerate(objects) if index not in in_jobs and each["kind"] != NODE.name
+            {index}
+            for index, each in enumerate(objects)
+            if index not in in_jobs and each["kind"] != NODE.name
         ]
 
     def jobs_emptied(self, kept: Collection[int]) -> set[int]:

@@ -92,7 +92,12 @@ class _Search:
     """Shrinks `objects`, which give the answer at all times. Their keys are their indexes in the dump."""
 
     def __init__(
-        self, dump: dict[str, Any], job: Ref, answer: Answer, end: float, on_progress: Callable[[int, int], None]
+        self,
+        dump: dict[str, Any],
+        job: Ref,
+        answer: Answer,
+        end: float,
+        on_progress: Callable[[int, int], None],
     ) -> None:
         self.objects: dict[int, dict[str, Any]] = dict(enumerate(dump["items"]))
         self.trials = 0

@@ -1,0 +1,1 @@
+"""Reduces an incident to a file that a person can read. Start with `reproduce.py`."""
