@@ -24,7 +24,10 @@ def json_reply(body: Any, *, code: int = 200, warnings: Iterable[str] = ()) -> R
 
 
 def raw_json_reply(body: bytes, *, code: int = 200, warnings: Iterable[str] = ()) -> Response:
-    reply = Response(body, status_code=code, media_type=JSON)
+    return add_warning_headers(Response(body, status_code=code, media_type=JSON), warnings)
+
+
+def add_warning_headers(reply: Response, warnings: Iterable[str]) -> Response:
     reply.raw_headers += [(b"warning", _warning_header(text)) for text in _truncate_warnings(list(warnings))]
     return reply
 

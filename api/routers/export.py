@@ -12,12 +12,14 @@ from starlette.types import Message, Send
 from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute, concurrency_limits_of
 from ganger.api.errors import bad_value_error
+from ganger.api.replies import add_warning_headers
 from ganger.api.routers.log import NDJSON
 from ganger.api.schemas import Head, openapi_responses
 from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import NotFound
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.replay.exporting.log_window import align_range_to_batches, build_start_with_older_events
+from ganger.replay.exporting.window_edges import window_edge_warnings
 from ganger.store.files.archive import head_and_export_lines
 from ganger.store.verify import verify_log_start
 
@@ -69,9 +71,10 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
     _, lines = head_and_export_lines(
         cluster.log, beginning=build_start_with_older_events(cluster, begin), until=end
     )
-    return _StreamWithSendTimeout(
+    reply = _StreamWithSendTimeout(
         _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}
     )
+    return add_warning_headers(reply, window_edge_warnings(cluster, since, until, begin, end))
 
 
 def _join_into_chunks(lines: Iterable[bytes]) -> Iterator[bytes]:

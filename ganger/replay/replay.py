@@ -185,7 +185,7 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     head_hash: str
     """The hash of the last event that was checked."""
     attempts: int
-    """How many scheduling attempts were repeated."""
+    """How many scheduling attempts were repeated. With 0, `same` says nothing about decisions."""
     elsewhere: int = 0
     """How many attempts were made by other rules, and are repeated only with `--against-current`."""
     versions: tuple[str, ...] = ()

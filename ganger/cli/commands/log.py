@@ -11,7 +11,7 @@ import click
 from ganger.cli import options
 from ganger.cli.archives import first_line_of, import_exported_log, require_empty_cluster_log
 from ganger.cli.atomic_write import write_atomically
-from ganger.cli.console import print_note, progress_bar
+from ganger.cli.console import print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.open_cluster import create_cluster_atomically
@@ -225,6 +225,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
 def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """Return the log positions (exclusive start, inclusive end or None), aligned to whole batches."""
     from ganger.replay.exporting.log_window import align_range_to_batches
+    from ganger.replay.exporting.window_edges import window_edge_warnings
 
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
     until_when = parse_moment_option(cluster, until, "--until")
@@ -233,6 +234,8 @@ def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None
     )
     if end is not None and end < begin:
         raise CannotDo(f"--until {until} is position {end}, which is before --since {since}")
+    for warning in window_edge_warnings(cluster, since, until, begin, end):
+        warn(warning)
     return begin, end
 
 

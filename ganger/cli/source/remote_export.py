@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, BinaryIO
 
-from ganger.cli.console import progress_bar
+from ganger.cli.console import progress_bar, warn
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.source.client import Client
 from ganger.cli.targets import PeriodQuery
@@ -43,6 +43,8 @@ def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterato
     """Yield the lines of the server's log for `period`. Raises FromServer, or CannotDo if it is cut off."""
     try:
         with client.export(period.since, period.until) as pieces:
+            for warning in client.take_warnings():
+                warn(warning)
             yield read_lines(io.BufferedReader(_ChunkReader(pieces)))
     except NoAnswer as error:
         problem = f"the connection to {client.who} was cut; try again, or see the server's log"

@@ -32,7 +32,8 @@ def replay_result_lines(result: ReplayResult) -> list[str]:
     if result.divergence is not None:
         return lines + _divergence_lines(result.divergence)
     if result.same:
-        lines.append(f"same: the head hash is {result.head_hash}")
+        verdict = "same" if result.attempts else "no decision was compared"
+        lines.append(f"{verdict}: the head hash is {result.head_hash}")
     return lines
 
 
