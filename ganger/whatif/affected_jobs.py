@@ -1,12 +1,13 @@
 """The effects of a change by job: a group, or all Pods without a group that one workload has made."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Literal
 
 import msgspec
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.whatif.drain import DrainedPod
@@ -45,6 +46,9 @@ class JobDifference(WhatIfPart, frozen=True, kw_only=True):
     """How many Pods get no node with the change."""
     because: str | None = None
     """For a job that was drained, why its Pods wait."""
+    start_shift_us: int | None = None
+    """How much later the job starts with the change, in microseconds; negative if it starts earlier. For
+    Pods without a group, it is the largest shift. None unless the job starts in both forks."""
 
 
 def map_entities_to_jobs(entities: Collection[str], forks: Sequence[Fork]) -> dict[str, str]:
@@ -91,7 +95,33 @@ def summarize_effects_by_job(
             nodes=tuple(sorted(set(new))),
             waiting=_unbound_pod_count(after),
             because=None if job in failed else because.get(job),
+            start_shift_us=_start_shift_us(of_job),
         )
+
+
+def _start_shift_us(differences: Sequence[OutcomeDifference]) -> int | None:
+    """Return the largest shift between a job's n-th start without the change and its n-th start with it."""
+    before = _start_times(each.without for each in differences)
+    after = _start_times(each.changed for each in differences)
+    if len(before) != len(after):
+        return None
+    return max((new - old for old, new in zip(before, after, strict=True)), key=abs, default=None)
+
+
+def _start_times(outcomes: Iterable[EntityOutcome | None]) -> list[int]:
+    certain = (each for each in outcomes if each and each.verdict != CANNOT_TELL)
+    return sorted(parse_rfc3339(each.started) for each in certain if each.started)
+
+
+def notable_shift_us(job: JobDifference) -> int:
+    """Return the shift of a job's start; 0 if it has none, or if it is below a second."""
+    shift = job.start_shift_us or 0
+    return shift if abs(shift) >= SECOND else 0
+
+
+def largest_shift_first(jobs: Iterable[JobDifference]) -> list[JobDifference]:
+    """Sort jobs by how much earlier or later they start. The other jobs follow in their given order."""
+    return sorted(jobs, key=lambda job: -abs(notable_shift_us(job)))
 
 
 def jobs_ended_for_good(

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import sort_headline_first
@@ -161,7 +162,7 @@ def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping
     return {
         Ref.parse(f"{one.kind.name}/{one.key}"): one.object
         for one in outcomes
-        if is_job_kind(one.kind.qualified_name)
+        if one.kind is not CONFIGURATION and is_job_kind(one.kind.qualified_name)
     }
 
 

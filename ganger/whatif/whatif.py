@@ -8,12 +8,14 @@ from typing import Any, Final
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
+from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.envelope import USER
+from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
@@ -211,7 +213,8 @@ def whatif(
     submissions = [*submit_changed_jobs(without, changed, outcomes, queued, pod_dry_run), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
-    _use_published_policy(forks, nodes.drain)
+    is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
+    _use_published_policy(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
     def is_past_deadline() -> bool:
@@ -279,12 +282,20 @@ def whatif(
     )
 
 
-def _use_published_policy(forks: Sequence[Fork], drained: Collection[str]) -> None:
-    """Let the forks schedule by the policy on a scheduler's Lease, if any Pod needs a node from it."""
+def _use_published_policy(
+    forks: Sequence[Fork], drained: Collection[str], *, configured: Fork | None
+) -> None:
+    """Let the forks schedule by the policy on a scheduler's Lease, if any Pod needs a node from it.
+
+    The fork `configured` keeps the configuration that the user gave it.
+    """
     pods = (pod for fork in forks for pod in fork.state.pods.values() if not pod.terminal)
     names = sorted({pod.spec.scheduler for pod in pods if pod.node is None or pod.node in drained})
     for fork, name in product(forks, names):
-        if events := published_policy_events(fork.state, name, *(each for each in names if each != name)):
+        events = published_policy_events(fork.state, name, *(each for each in names if each != name))
+        if fork is configured:
+            events = [each for each in events if not isinstance(each, SchedulerConfigured)]
+        if events:
             fork.cluster.append(events, actor=USER)
 
 

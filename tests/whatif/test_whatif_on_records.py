@@ -96,9 +96,10 @@ def _preempted(store: Store, victim: Manifest, *listed: Manifest) -> Record:
 
 def test_extra_node_prevents_the_recorded_preemption(sqlite_store: Store) -> None:
     text = _preempted(sqlite_store, ETL).text(_add_node)
-    assert text.startswith("2 of 2 jobs affected: 1 is not preempted, ")
-    assert "boss Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
-    assert "Job/default/job 1 Pod Deleted, 1 preempted by Pod/default/boss 1 Pod Scheduled, on n1" in text
+    assert text.startswith("2 of 2 jobs affected: 1 starts 5s earlier, 1 is not preempted ")
+    assert "boss 5s earlier Scheduled after 5s, on n1 Scheduled immediately, on extra" in text
+    wrapped_row = "Job/default/job 1 Pod Deleted, 1 preempted by 1 Pod Scheduled, on n1 Pod/default/boss"
+    assert wrapped_row in text
     assert "taken as unlimited: default/etl" in text
     assert "not apply" not in text
 
@@ -265,7 +266,7 @@ def test_pod_frees_its_node_on_time_in_changed_fork_while_other_fork_is_idle(sql
     night.run(first, 0, 60)
     night.run(ETL, 60, 80)
     night.run(train, 80, 90)
-    assert "train Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_add_node)
+    assert "train 60s earlier Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_add_node)
 
 
 def test_replacement_pod_of_indexed_job_is_matched_to_victim_by_index(sqlite_store: Store) -> None:

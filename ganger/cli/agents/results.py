@@ -240,6 +240,7 @@ class ToolSubmission(ToolData):
 class ToolEffect(ToolData):
     job: str
     effect: str = Field(description="`starts`, `spared`, `moves`, `waits`, `stops`, `unknown` or `differs`.")
+    start_shift_us: int | None = Field(None, description="Microseconds; negative if it starts earlier.")
     evicted: int = Field(0, description="Pods that a drain evicts.")
     placed: int = Field(0, description="Pods that get other `nodes` than without the change.")
     waiting: int = Field(0, description="Pods that get no node.")

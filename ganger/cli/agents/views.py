@@ -7,10 +7,15 @@ from msgspec.structs import asdict, replace
 
 from ganger.cli.agents.results import Said
 from ganger.cli.console import staleness_notes
-from ganger.cli.text.whatif import kueue_admission_lines, summary_line, warning_sentences
+from ganger.cli.text.whatif import (
+    describe_start_shift,
+    kueue_admission_lines,
+    summary_line,
+    warning_sentences,
+)
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
-from ganger.whatif.affected_jobs import JobDifference
+from ganger.whatif.affected_jobs import JobDifference, largest_shift_first
 from ganger.whatif.overall_result import effects_on_other_jobs
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
@@ -110,7 +115,7 @@ def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
     """
     messages = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
     affected = []
-    for job in effects_on_other_jobs(found).jobs:
+    for job in largest_shift_first(effects_on_other_jobs(found).jobs):
         message = next(filter(None, map(messages.get, job.entities)), None)
         affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
     return {
@@ -151,4 +156,6 @@ def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
 
 def _describe_effect_on_job(job: JobDifference) -> str:
     waits = f", and {count_noun(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
-    return f"the effect on it is `{job.effect}`{waits}"
+    effect = f"the effect on it is `{job.effect}`{waits}"
+    shift = describe_start_shift(job)
+    return f"it starts {shift}; {effect}" if shift else effect

@@ -21,7 +21,12 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
+from ganger.whatif.affected_jobs import (
+    JobDifference,
+    OutcomeDifference,
+    largest_shift_first,
+    notable_shift_us,
+)
 from ganger.whatif.drain import DrainOutcome, TaintEviction
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
@@ -79,9 +84,7 @@ def render_whatif(
     if drained := [_drained_job_row(each) for each in result.jobs if each.evicted]:
         add_table(page, ("JOB", "EVICTED", "THEN"), drained, align="<<~", indent=0)
         page.add_blank_line()
-    if others := list(_affected_job_rows(result)):
-        add_table(page, ("OBJECT", "WITHOUT CHANGE", "WITH CHANGE"), others, align="<~~", indent=0)
-        page.add_blank_line()
+    _add_affected_jobs_table(page, result)
     warnings = warning_sentences(result)
     for warning in warnings:
         page.add_line(warning, hang=4)
@@ -278,23 +281,45 @@ def _log_comparison_lines(recorded: ComparedWithLog | None) -> Iterator[str]:
         yield f"preempted in the log, so the run time is unknown and taken as unlimited: {pods}"
 
 
-def _affected_job_rows(result: WhatIf) -> Iterator[list[Cell]]:
-    """Yield a table row per affected job, with its outcome without and with the change. Skip drained jobs."""
+def _add_affected_jobs_table(page: TextLines, result: WhatIf) -> None:
+    """Add a row for each affected job that is not drained. The largest shift of a start comes first."""
     job_of = {entity: job for job in result.jobs for entity in job.entities}
-    by_job: dict[str, list[OutcomeDifference]] = {}
+    shifted = [job for job in largest_shift_first(result.jobs) if notable_shift_us(job) and not job.evicted]
+    shifts = {job.job: describe_start_shift(job) for job in shifted}
+    by_job: dict[str, list[OutcomeDifference]] = {name: [] for name in shifts}
     for each in result.differences:
         job = job_of.get(each.entity)
         if job is None or not job.evicted:
             by_job.setdefault(job.job if job else each.entity, []).append(each)
-    for name, differences in by_job.items():
-        if len(differences) == 1 and differences[0].entity == name:
-            yield [name, _outcome_cell(differences[0].without), _outcome_cell(differences[0].changed)]
-        else:
-            yield [
-                name,
-                _pod_outcomes_cell([each.without for each in differences]),
-                _pod_outcomes_cell([each.changed for each in differences]),
-            ]
+    if not by_job:
+        return
+    cells = {name: _compared_outcome_cells(name, differences) for name, differences in by_job.items()}
+    rows: list[list[Cell]]
+    if shifts:
+        rows = [[name, shifts.get(name, ""), *outcomes] for name, outcomes in cells.items()]
+        add_table(page, ("OBJECT", "STARTS", "WITHOUT CHANGE", "WITH CHANGE"), rows, align="<<~~", indent=0)
+    else:
+        rows = [[name, *outcomes] for name, outcomes in cells.items()]
+        add_table(page, ("OBJECT", "WITHOUT CHANGE", "WITH CHANGE"), rows, align="<~~", indent=0)
+    page.add_blank_line()
+
+
+def describe_start_shift(job: JobDifference) -> str:
+    """Format the shift of a job's start, as in `5m earlier`; empty if it has no notable shift."""
+    shift = notable_shift_us(job)
+    if not shift:
+        return ""
+    return f"{format_duration(abs(shift))} {'earlier' if shift < 0 else 'later'}"
+
+
+def _compared_outcome_cells(job: str, differences: Sequence[OutcomeDifference]) -> tuple[Cell, Cell]:
+    """Return the outcome of a job without and with the change."""
+    if len(differences) == 1 and differences[0].entity == job:
+        return _outcome_cell(differences[0].without), _outcome_cell(differences[0].changed)
+    return (
+        _pod_outcomes_cell([each.without for each in differences]),
+        _pod_outcomes_cell([each.changed for each in differences]),
+    )
 
 
 def _pod_outcomes_cell(courses: Sequence[EntityOutcome | None]) -> Cell:
@@ -399,12 +424,12 @@ def _describe_effects_on_other_jobs(result: WhatIf) -> str:
     others = [job for job in result.jobs if not job.evicted]
     differ = len(others if result.jobs else result.differences) + sum(gang.affected for gang in result.held)
     compared = (result.compared_jobs or result.compared) + len(result.held)
-    if result.admissions:
-        parts.append(f"{_count_with_noun(len(result.admissions), f'{other}Workload')} of Kueue affected")
-    elif differ:
+    if differ and (not result.admissions or any(map(_is_mainly_shifted, others))):
         jobs = _count_with_noun(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
         parts.append(f"{jobs} affected{_effect_counts_clause(others, result)}")
-    elif not drained and all(job.starts is not None for job in result.submitted):
+    if result.admissions:
+        parts.append(f"{_count_with_noun(len(result.admissions), f'{other}Workload')} of Kueue affected")
+    elif not (differ or drained) and all(job.starts is not None for job in result.submitted):
         otherwise = " otherwise" if result.taint_evictions else ""
         parts.append(f"No {other}jobs affected{otherwise}")
     if not result.complete:
@@ -416,14 +441,32 @@ def _effect_counts_clause(jobs: Sequence[JobDifference], result: WhatIf) -> str:
     """Format how the change affects the jobs, as in `: 1 starts, 2 then wait`; empty if there are none."""
     waiting = {job for cause in result.waiting_by_cause for job in cause.jobs}
     counts = Counter(
-        "in part" if job.effect == "starts" and job.job in waiting else job.effect for job in jobs
+        "in part" if job.effect == "starts" and job.job in waiting else job.effect
+        for job in jobs
+        if not _is_mainly_shifted(job)
     )
-    parts = [
+    parts = list(_shift_count_clauses(jobs))
+    parts += [
         f"{counts[each]} {by_count(counts[each], *words)}"
         for each, words in _EFFECT_VERBS.items()
         if counts[each]
     ]
     return f": {', '.join(parts)}" if parts else ""
+
+
+def _shift_count_clauses(jobs: Sequence[JobDifference]) -> Iterator[str]:
+    """Yield clauses such as `2 start up to 5m earlier`. The direction with the largest shift comes first."""
+    by_direction: dict[bool, list[JobDifference]] = {}
+    for job in largest_shift_first(filter(_is_mainly_shifted, jobs)):
+        by_direction.setdefault(notable_shift_us(job) < 0, []).append(job)
+    for shifted in by_direction.values():
+        verb = by_count(len(shifted), "starts", "start up to")
+        yield f"{len(shifted)} {verb} {describe_start_shift(shifted[0])}"
+
+
+def _is_mainly_shifted(job: JobDifference) -> bool:
+    """Return True if a job starts at another time, and neither gains nor loses Pods."""
+    return job.effect in ("moves", "differs") and notable_shift_us(job) != 0
 
 
 def _overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
