@@ -31,7 +31,7 @@ from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.domain.workloads.read_scope import summarize_missing_rights
+from ganger.domain.workloads.read_scope import scope_of, summarize_missing_rights
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.timeline import DAY
@@ -158,7 +158,7 @@ class PageFrame:
         }
         self.has_workloads = self._values["has_workloads"] = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
-            self._values["unread"] = summarize_missing_rights(state.observed.lacks)
+            self._values["unread"] = summarize_missing_rights(state.observed.lacks, scope_of(state))
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 

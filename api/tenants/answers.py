@@ -283,6 +283,8 @@ def _redact_fields(fields: Mapping[str, Any], texts: TextRedactor, *, hidden: bo
     if "source" in fields and isinstance(fields.get("lacks"), list):
         # ClusterObserved names the namespace which was read, and quotes errors of the API server.
         fields = {**fields, "lacks": _redact_all_but_amounts(fields["lacks"], texts)}
+    if "source" in fields and isinstance(scope := fields.get("scope"), dict) and "namespaces" in scope:
+        fields = {**fields, "scope": {**scope, "namespaces": [HIDDEN]}}
     as_written = _UNFILTERED_FIELDS if "metadata" in fields else ("apiVersion",)
     return {name: each if name in as_written else redact_value(each, texts) for name, each in fields.items()}
 

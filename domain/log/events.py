@@ -39,7 +39,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 """Every type of event by its name on the wire."""
 
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
-    "ClusterObserved": 5,
+    "ClusterObserved": 6,
     "GroupAttempted": 2,
     "SchedulerConfigured": 6,
 }

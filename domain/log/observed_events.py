@@ -12,11 +12,40 @@ Keep: TypeAlias = Literal["scheduling", "all"]
 """The fields of observed objects that a log stores: those that scheduling reads, or all authored ones."""
 
 
+class ReadScope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
+    """The limits of what a source has read of its cluster. Resources are named like `jobs.batch`."""
+
+    forbidden: tuple[str, ...] = ()
+    """The resources that the user may not list in all namespaces."""
+    incomplete: tuple[str, ...] = ()
+    """The resources of which ganger has asked an API server for all objects, and has not got them all."""
+    namespaces: tuple[str, ...] = ()
+    """The namespaces to which the user's right to list Pods is limited."""
+    some_namespaces: bool = False
+    """Whether the user has chosen to record only some namespaces."""
+    unknown: bool = False
+    """Whether there may be more limits, which ganger 0.4.0 or older has removed by `--redact`."""
+
+    def with_limits_of(self, *others: "ReadScope") -> "ReadScope":
+        """Return the scope that has the limits of this scope, and those of all `others`."""
+        scopes = (self, *others)
+        return ReadScope(
+            forbidden=tuple(dict.fromkeys(name for each in scopes for name in each.forbidden)),
+            incomplete=tuple(dict.fromkeys(name for each in scopes for name in each.incomplete)),
+            namespaces=tuple(dict.fromkeys(name for each in scopes for name in each.namespaces)),
+            some_namespaces=any(each.some_namespaces for each in scopes),
+            unknown=any(each.unknown for each in scopes),
+        )
+
+
+FULL_SCOPE = ReadScope()
+
+
 class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The log follows a real cluster: the first event of such a log.
 
     The objects after it were observed there, and taken as they were. The event is repeated when `minor`,
-    `minor_from`, `schedules`, `evicts_others` or `gpu_resources` changes.
+    `minor_from`, `schedules`, `scope`, `evicts_others` or `gpu_resources` changes.
     """
 
     cluster: str = ""
@@ -36,6 +65,8 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     `notRecorded`, the log names no version."""
     schedules: tuple[str, ...] = ()
     """The values of `spec.schedulerName` for whose Pods ganger decides."""
+    scope: ReadScope | None = None
+    """The limits of what was read. Before schema version 6, only the sentences in `lacks` have them."""
     source: str
     """What was read: `objects`, `watch`, `audit` or `api`. Several sources are joined by ` and `."""
 

@@ -4,7 +4,9 @@ A line of the current version is decoded in one typed pass. The payload of an ol
 data and goes through every upcaster from its version on: each turns it into a payload of the next version.
 """
 
+import re
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any
 
 import msgspec
@@ -12,6 +14,7 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Draft, Writers, canonical_json, decode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Payload, subjects_of_event
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 
 _Finding = dict[str, Any]
 _REFUSED = ("unschedulable", "waitingOnPreemption")
@@ -34,8 +37,8 @@ _FAULT_MESSAGES = {
 
 # The facts of an attempt of schema version 1, read from its sentences.
 #
-# Version 1 has no fields for them. This is the only place that reads facts from text. It has its own copy of
-# the texts, as they were then, so that `domain/kube/messages.py` can change.
+# Version 1 has no fields for them. Only this module reads facts from text. It has its own copy of the texts,
+# as they were then, so that `domain/kube/messages.py` can change.
 
 
 def _upcast_attempt_v1(attempt: dict[str, Any]) -> dict[str, Any]:
@@ -104,6 +107,39 @@ def _top_ancestor_with_same_error(finding: _Finding, groups: dict[str, _Finding]
     return ancestor
 
 
+# The scope of a source, read from the sentences that ganger 0.4.0 and older have written in its place.
+#
+# This is no upcaster, since dumps and the saved States of pruned logs have such sentences, too.
+
+
+def stated_scope(scope: ReadScope | None, lacks: tuple[str, ...]) -> ReadScope:
+    """Return the `scope` of a log or a dump. Without that field, return what its sentences say."""
+    return _parse_scope(lacks) if scope is None else scope
+
+
+@lru_cache(maxsize=64)
+def _parse_scope(lacks: tuple[str, ...]) -> ReadScope:
+    return FULL_SCOPE.with_limits_of(*map(_parse_scope_sentence, lacks))
+
+
+def _parse_scope_sentence(sentence: str) -> ReadScope:
+    unread = re.match(r"([a-z0-9.-]+) (?:(?:\S+ )?could not be read|were read in namespace )", sentence)
+    incomplete = (unread[1],) if unread else ()
+    forbidden: tuple[str, ...] = ()
+    if rule := re.search(
+        r"(?:in a ClusterRole: `list` on|who saved the objects may not list) (.+)", sentence
+    ):
+        forbidden = incomplete or tuple(rule[1].split(", "))
+    own_pods = re.match(r"pods were read in namespace (.+) only\. ", sentence)
+    return ReadScope(
+        forbidden=forbidden,
+        incomplete=incomplete,
+        namespaces=tuple(own_pods[1].split(" and ")) if own_pods else (),
+        some_namespaces=sentence.startswith("only some namespaces are recorded"),
+        unknown=sentence == "(redacted)",
+    )
+
+
 Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
 
 
@@ -117,6 +153,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("ClusterObserved", 2): _upcast_unchanged,  # 3 has the version of Kubernetes
     ("ClusterObserved", 3): _upcast_unchanged,  # 4 records for which Pods ganger decides
     ("ClusterObserved", 4): _upcast_unchanged,  # 5 has `gpuResources`
+    ("ClusterObserved", 5): _upcast_unchanged,  # 6 has `scope`; see `stated_scope`
     ("GroupAttempted", 1): _upcast_attempt_v1,  # 2 has fields for facts that were only in sentences
     ("SchedulerConfigured", 1): _upcast_unchanged,  # 2 has profiles and siblings
     ("SchedulerConfigured", 2): _upcast_unchanged,  # 3 has plugins of other packages in profiles

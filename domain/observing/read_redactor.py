@@ -37,7 +37,11 @@ _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, 
 _KNOWN_KINDS: Final = (*SCHEDULING_KINDS_BY_NAME.values(), *(each.kind for each in DECLARED.values()), EVENT)
 _KINDS: Final = frozenset(
     {
-        *(name for kind in _KNOWN_KINDS for name in (kind.name, kind.qualified_name, kind.resource)),
+        *(
+            name
+            for kind in _KNOWN_KINDS
+            for name in (kind.name, kind.qualified_name, kind.resource, kind.plural)
+        ),
         *(f"{kind.lower()}s.{group}" for adapter in ADAPTERS for group, kind in adapter.kinds),
     }
 )

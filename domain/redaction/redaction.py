@@ -24,6 +24,7 @@ from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
@@ -239,6 +240,7 @@ class Redactor:
                     "cluster": self.name(payload.cluster) if payload.cluster else "",
                     "gpu_resources": tuple(map(self._redact_gpu_resource, payload.gpu_resources)),
                     "schedules": tuple(map(self._redact_scheduler_name, payload.schedules)),
+                    "scope": payload.scope and self.redact_scope(payload.scope),
                 }
             case ev.VerdictObserved():
                 changed = {
@@ -272,6 +274,14 @@ class Redactor:
             if isinstance(raw, msgspec.Raw):
                 changed[field] = self._redact_manifest(raw)
         return msgspec.structs.replace(payload, **changed)
+
+    def redact_scope(self, scope: ev.ReadScope) -> ev.ReadScope:
+        return msgspec.structs.replace(
+            scope,
+            forbidden=tuple(map(self._redact_kind, scope.forbidden)),
+            incomplete=tuple(map(self._redact_kind, scope.incomplete)),
+            namespaces=tuple(map(self.name, scope.namespaces)),
+        )
 
     def _redact_kind(self, kind: str) -> str:
         """Return a kind or resource name unchanged. A subclass may override this to redact it."""
@@ -592,6 +602,7 @@ def redact_messages(payload: ev.Payload) -> ev.Payload:
             return replace(
                 payload,
                 lacks=tuple(map(_redact_if_set, payload.lacks)),
+                scope=stated_scope(payload.scope, payload.lacks),
                 source=_redact_unless_api_word(payload.source),
             )
         case ev.NotUnderstood():

@@ -1,29 +1,42 @@
 """The part of a cluster that its source has read: namespaces, kinds, and what an API server forbade.
 
-The sentences in `lacks` say what was forbidden. Dumps and logs have them, so their forms must stay readable.
+Answers depend only on the value `ReadScope`. The sentences in `lacks` are for people.
 """
 
-import re
 from collections.abc import Container, Iterator, Mapping, Sequence
-from functools import lru_cache
 from typing import Final
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, Kind
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.state.state import State
 
 ASK_A_SERVER: Final = "ask your cluster's ganger server with --server URL"
 
 _RULE: Final = "Missing in a ClusterRole: `list` on "
 _BY_KUBECTL: Final = "the user who saved the objects may not list "
-_OWN_PODS: Final = re.compile(rf"{POD.resource} were read in namespace (.+) only\. ")
+
+
+def scope_of(state: State) -> ReadScope:
+    """Return the limits of what was read of the cluster."""
+    observed = state.observed
+    return FULL_SCOPE if observed is None else stated_scope(observed.scope, observed.lacks)
+
+
+def scope_of_rights(forbidden: Mapping[Kind, str | None], namespaces: Sequence[str]) -> ReadScope:
+    """Return the scope of a user who may list the `forbidden` kinds in `namespaces`, or nowhere (None)."""
+    resources = tuple(kind.resource for kind in forbidden)
+    has_own_pods = any(place for kind, place in forbidden.items() if kind.resource == POD.resource)
+    return ReadScope(
+        forbidden=resources, incomplete=resources, namespaces=tuple(namespaces) if has_own_pods else ()
+    )
 
 
 def describe_forbidden_kinds(forbidden: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
     """Yield sentences on the kinds that the user may not list, with the missing RBAC rule.
 
     `forbidden` maps each kind to the only namespace that was readable, or to None. Volumes and devices share
-    a sentence, and so do the `optional` resources. Every other sentence begins with its resource name, which
-    `lacks_other_namespaces` relies on.
+    a sentence, and so do the `optional` resources.
     """
     claims = {kind.resource for kind in CLAIM_KINDS}
     for kind, namespace in forbidden.items():
@@ -42,7 +55,7 @@ def describe_kubectl_refusal(what: str, plural: str) -> str:
 
 def forbidden_resources(state: State) -> tuple[str, ...]:
     """The resources that the user may not list in all namespaces, such as `jobs.batch`."""
-    return () if state.observed is None else _parse_forbidden_resources(*state.observed.lacks)
+    return scope_of(state).forbidden
 
 
 def is_listing_forbidden(state: State, kind: Kind) -> bool:
@@ -53,38 +66,22 @@ def is_listing_forbidden(state: State, kind: Kind) -> bool:
 
 def readable_namespaces(state: State) -> set[str]:
     """Return the namespaces to which the user's right to list Pods is limited; empty if all or none."""
-    return set(_parse_readable_namespaces(() if state.observed is None else state.observed.lacks))
+    return set(scope_of(state).namespaces)
 
 
-def summarize_missing_rights(lacks: Sequence[str]) -> list[str]:
-    """Merge the messages about missing RBAC rights into one sentence. Leave other messages as they are."""
-    forbidden, others = (
-        _parse_forbidden_resources(*lacks),
-        [each for each in lacks if not _parse_forbidden_resources(each)],
-    )
-    if namespaces := _parse_readable_namespaces(lacks):
-        nodes = ", and no Nodes" if NODE.resource in forbidden else ""
-        missing = f"only namespace {' and '.join(namespaces)} could be read{nodes}"
+def summarize_missing_rights(lacks: Sequence[str], scope: ReadScope) -> list[str]:
+    """Replace the messages about missing RBAC rights by one sentence. Leave other messages as they are."""
+    others = [each for each in lacks if _RULE not in each and _BY_KUBECTL not in each]
+    if scope.namespaces:
+        nodes = ", and no Nodes" if NODE.resource in scope.forbidden else ""
+        missing = f"only namespace {' and '.join(scope.namespaces)} could be read{nodes}"
     elif len(lacks) - len(others) <= 1:
         return list(lacks)
-    elif any(each.startswith(f"{POD.resource} could not") for each in lacks):
+    elif POD.resource in scope.forbidden and POD.resource in scope.incomplete:
         missing = "no Pod could be read; -n NAME chooses another namespace"
     else:
-        missing = f"`list` on {', '.join(forbidden)}"
+        missing = f"`list` on {', '.join(scope.forbidden)}"
     return [f"missing rights: {missing}. For a full answer, {ASK_A_SERVER}", *others]
-
-
-def _parse_readable_namespaces(lacks: Sequence[str]) -> list[str]:
-    return [name for each in lacks if (found := _OWN_PODS.match(each)) for name in found[1].split(" and ")]
-
-
-@lru_cache(maxsize=64)
-def _parse_forbidden_resources(*lacks: str) -> tuple[str, ...]:
-    found: list[str] = []
-    for lack in lacks:
-        if named := lack.partition(_RULE)[2] or lack.partition(_BY_KUBECTL)[2]:
-            found += [lack.partition(" ")[0]] if named.startswith("`") else named.split(", ")
-    return tuple(dict.fromkeys(found))
 
 
 SNAPSHOT_SOURCES: Final = ("objects", "api")
@@ -97,7 +94,7 @@ SOME_NAMESPACES: Final = (
 
 def recorded_namespaces(state: State) -> set[str] | None:
     """Return the namespaces that were read, if `-n` or missing rights limited them; else None."""
-    if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
+    if not scope_of(state).some_namespaces:
         return readable_namespaces(state) or None
     return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
 
@@ -115,18 +112,27 @@ def has_listed_all(state: State, kind: Kind) -> bool:
     observed = state.observed
     if observed is None or not (observed.source == "api" or _has_listed_from_server(state)):
         return False
-    return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
+    scope = scope_of(state)
+    return not scope.unknown and kind.resource not in scope.incomplete
+
+
+def may_lack_crd(state: State, kind: Kind) -> bool:
+    """Return True if ganger has read an API server, and has no sign that it serves this custom resource."""
+    if "." not in kind.group or not _has_listed_from_server(state):
+        return False
+    if is_listing_forbidden(state, kind) or state.read_objects.get(kind.qualified_name):
+        return False
+    is_listed = any(name == kind.qualified_name for name, _ in state.listed)
+    return not is_listed or kind.resource in scope_of(state).incomplete
 
 
 def is_crd_not_installed(state: State, kind: Kind) -> bool:
-    """Whether a live cluster is known not to serve this kind of custom resource."""
-    if state.observed is None or state.observed.source != "api" or not _has_listed_from_server(state):
-        return False
-    # Its list may have failed.
-    is_unread = is_listing_forbidden(state, kind) or not has_listed_all(state, kind)
-    return (
-        "." in kind.group and not is_unread and all(name != kind.qualified_name for name, _ in state.listed)
-    )
+    """Whether a live cluster is known not to serve this kind of custom resource.
+
+    A dump or a record is no proof: its writer may not have known the kind, or a recorder may lack the right.
+    """
+    is_live = state.observed is not None and state.observed.source == "api"
+    return is_live and may_lack_crd(state, kind) and has_listed_all(state, kind)
 
 
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
@@ -135,11 +141,12 @@ def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     An API server and `ganger dump` report this. For other files, it is guessed if all Pods are in one
     namespace, unless `for_certain` is set.
     """
-    if readable_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
+    scope = scope_of(state)
+    is_refused = POD.resource in scope.incomplete or POD.resource in scope.forbidden
+    if is_refused or scope.namespaces or scope.some_namespaces or scope.unknown:
         return True
-    is_told = is_snapshot_without_history(state) and _has_listed_from_server(state)
-    if state.observed is not None and (state.observed.source == "api" or is_told):
-        return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
+    if state.observed is None or state.observed.source == "api" or _has_listed_from_server(state):
+        return False
     return (
         not for_certain
         and is_snapshot_without_history(state)

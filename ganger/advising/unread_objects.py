@@ -18,6 +18,7 @@ from ganger.domain.workloads.read_scope import (
     is_listing_forbidden,
     is_snapshot_without_history,
     readable_namespaces,
+    scope_of,
 )
 from ganger.worker.cluster import Cluster
 
@@ -66,7 +67,7 @@ def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:
     """
     if state.observed is None or state.pods or readable_namespaces(state):
         return True
-    is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
+    is_refused = is_listing_forbidden(state, POD) or scope_of(state).unknown
     is_listed = _has_listed_from_server(state) and not is_refused
     return is_listed or any(cluster.log.events_of_type(PodAdded.__name__, until=state.position, limit=1))
 

@@ -16,7 +16,12 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, has_listed_all, summarize_missing_rights
+from ganger.domain.workloads.read_scope import (
+    SNAPSHOT_SOURCES,
+    has_listed_all,
+    scope_of,
+    summarize_missing_rights,
+)
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import ObservationSource, ReadTally, open_file_source
 from ganger.sources.reading.merge_lists import diff_object_lists
@@ -141,7 +146,8 @@ def open_cluster_for_diff(
         compared = diff_object_lists(*sources)
         unread = write_sources_to_log(cluster, clock, [compared.source], declarations=tallies[1].declarations)
         print_read_summary(tallies[0], [], compared.before)
-        print_read_summary(tallies[1], unread, compared.after, compared.source.lacks)
+        missing = summarize_missing_rights(compared.source.lacks, compared.source.scope)
+        print_read_summary(tallies[1], unread, compared.after, missing)
         yield (
             cluster,
             LogMoment(cluster.log.position_at(compared.before), compared.before),
@@ -226,7 +232,7 @@ def print_read_summary(
     rules = "" if of is None else f"; {of.version.description}"
     when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
     print_note(f"read {format_kind_counts(tally.read)}{skipped}; {when}{rules}")
-    for sentence in (*tally.notes, *summarize_missing_rights(missing)):
+    for sentence in (*tally.notes, *missing):
         print_note(sentence)
     for each in unread[:_MAX_UNREAD_NOTES]:
         print_note(f"not understood: {each.kind} {each.key}: {each.error}")
@@ -237,7 +243,9 @@ def print_read_summary(
 def missing_data_notes(cluster: Cluster) -> list[str]:
     """Return sentences on the data that could not be read of a cluster, such as its Nodes."""
     state = cluster.state
-    missing = [] if state.observed is None else list(state.observed.lacks)
+    missing = (
+        [] if state.observed is None else summarize_missing_rights(state.observed.lacks, scope_of(state))
+    )
     if not missing and not state.node_records:
         from ganger.advising.unread_objects import find_unread_nodes
 

@@ -27,15 +27,17 @@ from ganger.domain.log.events import (
     ObjectGone,
     Payload,
 )
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.needed_kinds import (
     DECLARED,
     is_read_only_kind,
     listed_kind_name,
     optional_resources,
 )
-from ganger.domain.workloads.read_scope import SOME_NAMESPACES
+from ganger.domain.workloads.read_scope import SOME_NAMESPACES, scope_of
 from ganger.domain.workloads.user_job_kinds import job_kind_events, logged_job_kinds
 from ganger.record.advising import RecorderAdvice, affects_scheduling
 from ganger.record.arrivals import (
@@ -99,8 +101,8 @@ class OtherNamespaces(GangerError):
 class Recorder:
     """Watches a Kubernetes cluster through `client`, and writes its changes to the log of `cluster`.
 
-    An empty `namespaces` means all. Resources in `left_out` are not watched; `lacks` then describes what is
-    missing. `declarations` are custom job kinds to watch too (None: those that the log declares).
+    An empty `namespaces` means all. Resources in `left_out` are not watched; `lacks` and `read_scope` then
+    say what is missing. `declarations` are custom job kinds to watch too (None: those that the log declares).
 
     With a scheduler's `hook`, each iteration runs the hook instead of computing advice. A wrong clock then
     raises ClockWrong, so that another replica can take over.
@@ -117,6 +119,7 @@ class Recorder:
         namespaces: Sequence[str] = (),
         left_out: Container[str] = (),
         lacks: Sequence[str] = (),
+        read_scope: ReadScope = FULL_SCOPE,
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
         gpu_resources: tuple[str, ...] = (),
@@ -133,9 +136,10 @@ class Recorder:
         _require_pod_list_access(client, self._collections)
         identity, minor = fetch_cluster_uid(client), fetch_minor_version(client)
         self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
-        self._writer = self._create_log_writer(
-            identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
-        )
+        if namespaces and not read_scope.namespaces:
+            lacks = [*lacks, SOME_NAMESPACES]
+            read_scope = replace(read_scope, some_namespaces=True)
+        self._writer = self._create_log_writer(identity, keep, lacks, read_scope, minor)
         versions = self._log_job_kinds_and_get_versions(client, declarations)
         _require_same_namespaces(
             [scope.namespace for scope in versions if scope.kind == POD.name], namespaces
@@ -229,8 +233,10 @@ class Recorder:
         """Commit events as one batch, retrying during a store outage. Call only from the thread of `run`."""
         self._commit_with_retry(lambda: self._writer.write((), {}, facts))
 
-    def _create_log_writer(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
-        writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, minor=minor)
+    def _create_log_writer(
+        self, identity: str, keep: Keep, lacks: Sequence[str], scope: ReadScope, minor: int
+    ) -> RecordWriter:
+        writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, scope=scope, minor=minor)
         if self._hook is not None:
             return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
         require_no_scheduler(self._cluster)
@@ -280,6 +286,18 @@ class Recorder:
         if kind is None or (kind, namespace) in self._cluster.state.listed:
             return []
         return [KindListed(kind=kind, namespace=namespace)]
+
+    def _read_scope_events(self, scope: Scope, *, is_served: bool) -> list[Payload]:
+        """Return a ClusterObserved event if a kind of job is no longer served, or is served again."""
+        state = self._cluster.state
+        if state.observed is None or f"{scope.kind}.{scope.api_group}" not in readers_in(state):
+            return []
+        before = scope_of(state)
+        was_served = scope.resource not in before.incomplete
+        if is_served == was_served or scope.resource in before.forbidden:
+            return []
+        incomplete = tuple(sorted({scope.resource}.symmetric_difference(before.incomplete)))
+        return [replace(state.observed, scope=replace(before, incomplete=incomplete))]
 
     def _run_loop_turn(self) -> None:
         arrivals, oldest = self._sorter.take(self._tick_s)
@@ -337,7 +355,9 @@ class Recorder:
         self._commit_if_events_buffered()
         self._versions.pop(scope, None)
         # In the transaction of the version: a recorder which resumes there does not list again.
-        facts = self._missing_kind_listed_events(scope) if version else []
+        facts = self._read_scope_events(scope, is_served=bool(version))
+        if version:
+            facts += self._missing_kind_listed_events(scope)
         versions = {scope.name: version}
         self._commit_with_retry(
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)

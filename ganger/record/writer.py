@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.observing.journal import Journal, JournaledDict
 from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_observation
@@ -58,6 +59,7 @@ class RecordWriter:
         keep: Keep = "scheduling",
         *,
         lacks: Sequence[str] = (),
+        scope: ReadScope = FULL_SCOPE,
         minor: int = 0,
         epoch: int | None = None,
         reconciler: Reconciler = lambda _: iter,
@@ -73,6 +75,7 @@ class RecordWriter:
             cluster=identity,
             keep=keep,
             lacks=tuple(lacks),
+            scope=scope,
             source="watch",
             minor=minor,
             minor_from="server" if minor else "none",

@@ -9,6 +9,7 @@ import pytest
 
 from ganger.advising.unmodelled_reasons import sanitized_reasons
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
+from ganger.domain.log.observed_events import ReadScope
 from ganger.domain.workloads.read_scope import (
     describe_forbidden_kinds,
     describe_kubectl_refusal,
@@ -90,7 +91,7 @@ def test_forbidden_errors_of_kubectl_merge_into_one_missing_rights_line():
         "a.json is empty",
         describe_kubectl_refusal("Jobs", "jobs"),
     ]
-    rights, other = summarize_missing_rights(lacks)
+    rights, other = summarize_missing_rights(lacks, ReadScope(forbidden=("nodes", "jobs")))
     assert rights.startswith("missing rights: `list` on nodes, jobs.")
     assert other == lacks[1]
 

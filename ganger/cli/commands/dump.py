@@ -79,6 +79,6 @@ def command(
     for sentence in (
         f"saved {format_kind_counts(saved) or 'no objects'}",
         *tally.notes,
-        *summarize_missing_rights(lacks),
+        *summarize_missing_rights(lacks, source.scope),
     ):
         print_note(sentence)

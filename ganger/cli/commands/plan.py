@@ -412,6 +412,6 @@ def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, ope
         observed, (), opened, tally := ReadTally(declarations=settings.declarations or ())
     )
     load = read_load_from_source(source, "the cluster", tally.declarations)
-    for sentence in (*tally.notes, *summarize_missing_rights(source.lacks)):
+    for sentence in (*tally.notes, *summarize_missing_rights(source.lacks, source.scope)):
         print_note(sentence)
     return load

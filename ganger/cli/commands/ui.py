@@ -137,9 +137,10 @@ def _prepare_live_recorder(
         namespaces=rights.namespaces,
         left_out=rights.forbidden,
         lacks=rights.lacks,
+        read_scope=rights.scope,
         declarations=declarations,
     )
-    for sentence in (f"following {client.who}", *summarize_missing_rights(rights.lacks)):
+    for sentence in (f"following {client.who}", *summarize_missing_rights(rights.lacks, rights.scope)):
         print_note(sentence)
     return str(store), recorder, access.name
 

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NODE, POD, Kind, find_kind
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
+from ganger.domain.log.observed_events import ReadScope
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, adapter_for_scheduler
 from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -29,7 +30,7 @@ from ganger.domain.workloads.needed_kinds import (
 )
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds, scope_of_rights
 from ganger.domain.workloads.undeclared_kinds import (
     is_secret_or_config_map,
     matches_kind_word,
@@ -148,7 +149,7 @@ def open_live_cluster_source(
         meant = [kind for kind in others if matches_kind_word(kind_word, kind.group, kind.name)]
         named = {kind for word in also for kind in _resolve_also_flag_kinds(word, served)}
         meant += [kind for kind in further if kind in named]
-        begun, lacks = _fetch_first_pages(client, [*meant, *needed], namespace)
+        begun, lacks, scope = _fetch_first_pages(client, [*meant, *needed], namespace)
         moments = _list_all_as_observations(client, begun, tally)
         if meant or with_owners:
             moments = _yield_then_fetch_owners(
@@ -166,6 +167,7 @@ def open_live_cluster_source(
             lacks,
             cluster=fetch_cluster_uid(client),
             listed=listed,
+            scope=scope,
             minor=fetch_minor_version(client),
         )
 
@@ -189,13 +191,14 @@ def _resolve_also_flag_kinds(word: str, served: Sequence[Kind]) -> list[Kind]:
 
 def _fetch_first_pages(
     client: ApiClient, kinds: Sequence[Kind], namespace: str
-) -> tuple[list[tuple[Collection, Page]], list[str]]:
-    """The first page of each kind, and sentences about what cannot be read.
+) -> tuple[list[tuple[Collection, Page]], list[str], ReadScope]:
+    """Return the first page of each kind, and what cannot be read: in sentences, and as a scope.
 
     Raises RequestRefused if nothing can be read.
     """
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
+    failed: list[str] = []
     forbidden: list[Kind] = []
     optional = optional_resources(kinds)
     for kind in kinds:
@@ -208,6 +211,7 @@ def _fetch_first_pages(
             ):
                 raise
             lacks.append(f"{kind.resource} could not be read: {error}")  # a webhook of theirs may be down
+            failed.append(kind.resource)
             continue
         if page is None:
             forbidden.append(kind)
@@ -229,7 +233,8 @@ def _fetch_first_pages(
         advice = f"name your namespace with -n, or {ASK_A_SERVER}"
         text = f"{client.who} lets this user read nothing in namespace {namespace}: {advice}"
         raise RequestRefused(text, code=HTTPStatus.FORBIDDEN)
-    return begun, lacks
+    scope = scope_of_rights(read_in, [namespace])
+    return begun, lacks, scope.with_limits_of(ReadScope(incomplete=tuple(failed)))
 
 
 def _first_page_if_allowed(client: ApiClient, collection: Collection) -> Page | None:

@@ -6,9 +6,10 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD, Kind
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import needed_api_groups, needed_kinds, optional_resources
-from ganger.domain.workloads.read_scope import describe_forbidden_kinds
+from ganger.domain.workloads.read_scope import describe_forbidden_kinds, scope_of_rights
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
@@ -22,6 +23,7 @@ class WatchRights(NamedTuple):
     namespaces: Sequence[str]
     forbidden: frozenset[str] = frozenset()
     lacks: tuple[str, ...] = ()
+    scope: ReadScope = FULL_SCOPE
 
 
 def probe_watch_rights(
@@ -47,7 +49,10 @@ def probe_watch_rights(
             read_in[kind] = " and ".join(namespaces)
     forbidden = frozenset(kind.resource for kind, place in read_in.items() if place is None)
     return WatchRights(
-        namespaces, forbidden, tuple(describe_forbidden_kinds(read_in, optional_resources(kinds)))
+        namespaces,
+        forbidden,
+        tuple(describe_forbidden_kinds(read_in, optional_resources(kinds))),
+        scope_of_rights(read_in, namespaces),
     )
 
 

@@ -10,6 +10,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.log.observed_events import ReadScope
 from ganger.domain.observing.event_slots import may_be_worth_storing
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.observing.resized_pods import SizedPod
@@ -57,6 +58,7 @@ def write_dump(
     `source` propagate.
     """
     saved, lacks = Counter[str](), list(source.lacks)
+    scope = source.scope
     file.write(b'{"apiVersion":"v1","kind":"List","items":[')
     file.write(b",".join(b"\n" + msgspec.json.encode(job_kind_to_manifest(each)) for each in declarations))
     at, separator, readers = 0, b",\n" if declarations else b"\n", readers_with(declarations)
@@ -72,6 +74,8 @@ def write_dump(
                     texts[name] = msgspec.json.encode(part)
             except PARSE_ERRORS as error:
                 lacks.append(f"{name} could not be read: {error}")
+                if known := SCHEDULING_KINDS_BY_NAME.get((moment.seen.api_group, kind)):
+                    scope = scope.with_limits_of(ReadScope(incomplete=(known.resource,)))
         saved += Counter({kind: len(texts)})
         for text in texts.values():
             file.write(separator + text)
@@ -82,6 +86,7 @@ def write_dump(
         minor_version=source.minor,
         listed=tuple(AskedKind(each.kind, each.namespace) for each in source.listed),
         lacks=tuple(lacks),
+        scope=scope,
     )
     file.write(b'\n],"metadata":{},"%b":%b}\n' % (DUMP_FIELD.encode(), msgspec.json.encode(facts)))
     return saved, lacks

@@ -27,6 +27,8 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.observing.observer import Change, Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
@@ -242,6 +244,7 @@ class ObservationSource:
     minor: int = 0
     """The minor version that an API server has named."""
     if_empty: str = "the cluster has no Node, Pod or PodGroup"
+    scope: ReadScope = FULL_SCOPE
 
 
 class _Fields(msgspec.Struct):
@@ -496,6 +499,7 @@ def _object_list_source(
         listed=list(dict.fromkeys(asked_for)),
         minor=max((each.minor_version for each in dumps), default=0),
         if_empty=if_empty,
+        scope=saved.scope.with_limits_of(*(stated_scope(each.scope, each.lacks) for each in dumps)),
     )
 
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
+from ganger.domain.log.observed_events import FULL_SCOPE
 from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.domain.workloads.trimming.trimmed_objects import Source
 from ganger.sources.reading.files import BadSource, ObservationSource, TimedObservation
@@ -75,8 +76,11 @@ def diff_object_lists(first: Sequence[ObservationSource], second: Sequence[Obser
             yield TimedObservation(later, moment.seen, moment.place)
 
     lacks = tuple(dict.fromkeys(lack for source in (*first, *second) for lack in source.lacks))
+    scope = FULL_SCOPE.with_limits_of(*(source.scope for source in (*first, *second)))
     return ListDiff(
-        ObservationSource("watch", timed_changes(), lacks, minor=max(source.minor for source in second)),
+        ObservationSource(
+            "watch", timed_changes(), lacks, minor=max(source.minor for source in second), scope=scope
+        ),
         before,
         after,
     )

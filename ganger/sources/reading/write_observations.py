@@ -12,6 +12,7 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
+from ganger.domain.log.observed_events import FULL_SCOPE
 from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import Observer
 from ganger.domain.observing.version_inference import VersionInference
@@ -49,6 +50,7 @@ def write_sources_to_log(
     observer = Observer(readers=lambda: readers_in(cluster.state))
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
+    scope = FULL_SCOPE.with_limits_of(*(source.scope for source in sources))
     uid = next((source.cluster for source in sources if source.cluster), "")
     moments = iter_releasing_mapped_pages(_merge_by_time(sources))
     has_changes = any(source.kind in ("audit", "watch") for source in sources)
@@ -57,7 +59,9 @@ def write_sources_to_log(
     clock.advance_to(first[0].at if first else clock.now())
     inference = VersionInference(max((source.minor for source in sources), default=0))
     minor, evidence = inference.infer_version(moment.seen for moment in first)
-    observed = ClusterObserved(cluster=uid, source=kinds, lacks=lacks, minor=minor, minor_from=evidence)
+    observed = ClusterObserved(
+        cluster=uid, source=kinds, lacks=lacks, scope=scope, minor=minor, minor_from=evidence
+    )
     cluster.append_observed([observed, *job_kind_events(cluster.state, declarations)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))

@@ -11,6 +11,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
+from ganger.domain.log.observed_events import ReadScope
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
@@ -44,6 +45,8 @@ class DumpMetadata(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     minor_version: int = 0
     listed: tuple[AskedKind, ...] = ()
     lacks: tuple[str, ...] = ()
+    scope: ReadScope | None = None
+    """None in a dump of ganger 0.4.0 or older; see `stated_scope`."""
 
 
 class _Frame(msgspec.Struct):

@@ -1,7 +1,7 @@
 """Texts among saved objects: what kubectl prints around them, and files that have none."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
@@ -61,14 +61,13 @@ def is_kubectl_error_message(message: str) -> bool:
     return _FAILED.match(message) is not None
 
 
-def describe_forbidden_kinds(messages: Iterable[str]) -> Iterator[str]:
-    """Yield a sentence for each kind that kubectl's `messages` report as forbidden."""
-    for message in messages:
-        for plural, namespace in _FORBIDDEN.findall(message):
-            kind = KIND_NAMES.get(plural, "")
-            kinds = kind + plural[len(kind) :] if plural.startswith(kind.lower()) else plural
-            where = f" of namespace {namespace}" if namespace else ""
-            yield describe_kubectl_refusal(kinds + where, plural)
+def find_forbidden_kinds(message: str) -> Iterator[tuple[str, str]]:
+    """Yield the plural and a sentence for each kind that kubectl's `message` reports as forbidden."""
+    for plural, namespace in _FORBIDDEN.findall(message):
+        kind = KIND_NAMES.get(plural, "")
+        kinds = kind + plural[len(kind) :] if plural.startswith(kind.lower()) else plural
+        where = f" of namespace {namespace}" if namespace else ""
+        yield plural, describe_kubectl_refusal(kinds + where, plural)
 
 
 # What a file is that should have had the objects of a cluster, and what to do about it.

@@ -5,7 +5,7 @@ beyond a limit is refused early. The second hands out the objects one by one, an
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from io import SEEK_END, BytesIO
@@ -15,6 +15,7 @@ from typing import IO, Any, BinaryIO, Final, cast
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.kube.wording import count_noun, first_few
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
@@ -29,7 +30,7 @@ from ganger.sources.saved.limits import ReadBudget
 from ganger.sources.saved.mapped_text import Text, release_mapped_pages
 from ganger.sources.saved.messages import (
     KIND_NAMES,
-    describe_forbidden_kinds,
+    find_forbidden_kinds,
     is_kubectl_error_message,
     unsupported_format_message,
 )
@@ -72,6 +73,12 @@ class SavedFiles:
     files: list[SavedFile] = field(default_factory=list)
     lacks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    scope: ReadScope = FULL_SCOPE
+
+    def add_forbidden_kinds(self, forbidden: Iterable[tuple[str, str]]) -> None:
+        for plural, sentence in forbidden:
+            self.lacks.append(sentence)
+            self.scope = self.scope.with_limits_of(ReadScope(forbidden=(plural,)))
 
     @contextmanager
     def skip_errors_if_unneeded(self, file: SavedFile, asked: str) -> Iterator[None]:
@@ -163,7 +170,7 @@ class _FileCollector:
         if is_cluster_info_file_name(path):
             self._saved.lacks.append(CLUSTER_INFO_NOTE)
         if is_troubleshoot_errors_file(path):
-            self._saved.lacks += describe_forbidden_kinds([content[: 1 << 20].decode(errors="replace")])
+            self._saved.add_forbidden_kinds(find_forbidden_kinds(content[: 1 << 20].decode(errors="replace")))
         elif not self._only_scheduling or mentions_needed_kind(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
@@ -212,8 +219,8 @@ class _FileCollector:
         if file.path and self._only_scheduling and not file.parts and not file.messages:
             self._saved.lacks.append(f"{file.name} is empty, so the command that wrote it may have failed")
         for message in dict.fromkeys(file.messages):
-            if forbidden := list(describe_forbidden_kinds([message])):
-                self._saved.lacks += forbidden
+            if forbidden := list(find_forbidden_kinds(message)):
+                self._saved.add_forbidden_kinds(forbidden)
             elif is_kubectl_error_message(message):
                 self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
             else:

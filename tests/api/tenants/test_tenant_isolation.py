@@ -20,6 +20,7 @@ from ganger.api.tenants.common_words import WORD, is_common_word
 from ganger.domain.kube.kinds import find_kind, kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
+from ganger.domain.log.observed_events import ReadScope
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.manifests import budget, priority_class
@@ -252,7 +253,9 @@ def test_preempted_event_hides_the_uid_of_another_tenants_preemptor(
 @pytest.mark.slow
 def test_notes_on_unread_cluster_parts_leak_no_name_to_a_tenant(api: Api) -> None:
     lacks = (f"pods were read in namespace {THEIRS} only", "webhook zzhook.zzteam.svc is down")
-    api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks)])
+    api.served.cluster.append_observed(
+        [ClusterObserved(source="api", lacks=lacks, scope=ReadScope(namespaces=(THEIRS,)))]
+    )
     assert "log" in _filtered_routes(api, 1)
 
 
