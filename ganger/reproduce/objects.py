@@ -26,6 +26,7 @@ from ganger.domain.workloads.read_kinds.published_policy import (
     POLICY,
     policy_annotation,
 )
+from ganger.domain.workloads.read_scope import scope_of
 from ganger.reproduce.foreign_gangs import restore_foreign_gang
 from ganger.reproduce.kube_events import Verdicts, events_of_verdicts, newest_verdicts, restore_event
 from ganger.sources.reading.dump_writer import trim_for_dump
@@ -51,6 +52,7 @@ def _header_of(state: State, now: int) -> DumpMetadata:
         minor_version=observed.minor,
         listed=tuple(AskedKind(*each) for each in sorted(state.listed)),
         lacks=observed.lacks,
+        scope=scope_of(state),
     )
 
 
