@@ -20,7 +20,14 @@ from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
 from ganger.store.databases.sqlite import SQLite, initialize_file, is_write_protected
 from ganger.store.disks import is_disk_full
-from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
+from ganger.store.errors import (
+    NotAStore,
+    SchemaOutdated,
+    StoreError,
+    StoreMissing,
+    StoreReadOnly,
+    StoreUnavailable,
+)
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.rows import RowsToWrite
 from ganger.store.schema_revision import emulate_current_schema
@@ -231,8 +238,15 @@ def _ensure_schema(store: Store, *, create: bool) -> None:
 
 
 def _read_schema_revision(store: Store) -> str | None:
-    with store.read_transaction() as connection:
-        return schema_revision.current_revision(connection, store.where)
+    try:
+        with store.read_transaction() as connection:
+            return schema_revision.current_revision(connection, store.where)
+    except NotAStore:
+        from ganger.store.files.compression import reject_log_or_backup
+
+        if isinstance(store.backend, SQLite):
+            reject_log_or_backup(Path(store.where), "a store")
+        raise
 
 
 def _upgrade_schema(store: Store, *, fresh: bool) -> None:

@@ -119,6 +119,10 @@ class TooLarge(StoreError):
     """A file is too large to be read into memory."""
 
 
+class WrongKindOfFile(StoreError):
+    """A backup or an exported log was given where it cannot be read. The message says what reads it."""
+
+
 class BadArchive(StoreError):
     """A `ganger-log` file is truncated, altered or of an unknown version.
 

@@ -22,27 +22,36 @@ _CHUNK_BYTES = 1 << 20
 
 
 @contextmanager
-def rereadable_path(file: Path, *, folders: bool = False) -> Iterator[Path]:
+def rereadable_path(file: Path, *, folders: bool = False, backups: bool = False) -> Iterator[Path]:
     """Yield a path from which `file` can be read repeatedly; a pipe is first copied to a temporary file.
 
     Errors in the file's content become CannotDo with its name. A folder raises CannotDo unless `folders` is
     set. That flag is for the inputs of `-f`, so it also limits a pipe to the maximum size of a dump; backups
-    have no limit.
+    have no limit. A backup raises WrongKindOfFile unless `backups` is set.
     """
+    from ganger.store.files.compression import reject_backup
+
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
-    with add_file_name_to_errors(file):
-        if file != STDIO_PATH and (file.is_file() or file.is_dir() or not file.exists()):
-            yield file
-            return
-        with NamedTemporaryFile() as copy:
-            with nullcontext(sys.stdin.buffer) if file == STDIO_PATH else file.open("rb") as source:
-                if folders:
-                    _copy_with_size_limit(source, copy, display_name_of(file))
-                else:
-                    shutil.copyfileobj(source, copy)
-            copy.flush()
-            yield Path(copy.name)
+    with add_file_name_to_errors(file), _copy_if_pipe(file, is_limited=folders) as path:
+        if not backups:
+            reject_backup(path, file)
+        yield path
+
+
+@contextmanager
+def _copy_if_pipe(file: Path, *, is_limited: bool) -> Iterator[Path]:
+    if file != STDIO_PATH and (file.is_file() or file.is_dir() or not file.exists()):
+        yield file
+        return
+    with NamedTemporaryFile() as copy:
+        with nullcontext(sys.stdin.buffer) if file == STDIO_PATH else file.open("rb") as source:
+            if is_limited:
+                _copy_with_size_limit(source, copy, display_name_of(file))
+            else:
+                shutil.copyfileobj(source, copy)
+        copy.flush()
+        yield Path(copy.name)
 
 
 def _copy_with_size_limit(source: IO[bytes], copy: IO[bytes], name: str) -> None:
@@ -68,14 +77,6 @@ def add_file_name_to_errors(file: Path) -> Iterator[None]:
 
 def display_name_of(file: Path) -> str:
     return "standard input" if file == STDIO_PATH else str(file)
-
-
-def first_line_of(path: Path) -> bytes:
-    """Return the first line of a file, which shows whether it is an exported log."""
-    from ganger.store.files.compression import open_archive
-
-    with open_archive(path, "r") as source:
-        return source.readline(1024)
 
 
 def require_empty_cluster_log(settings: Settings) -> None:

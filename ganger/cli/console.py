@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
+from ganger.cli.source.flags import add_source_to_hints
 from ganger.tables.unsafe_characters import escape_unsafe_characters, replace_unsafe_characters
 
 if TYPE_CHECKING:
@@ -83,7 +84,7 @@ def print_note(text: str) -> None:
     if (collected := _COLLECTED_NOTES.get()) is not None:
         collected.append(text)
         return
-    first, *further = replace_unsafe_characters(text).rstrip("\n").split("\n")
+    first, *further = replace_unsafe_characters(add_source_to_hints(text)).rstrip("\n").split("\n")
     marked = (wrap_for_stream(line, sys.stderr, lead=f"  {CONTINUATION_PREFIX}") for line in further)
     print(wrap_for_stream(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
 

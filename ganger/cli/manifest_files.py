@@ -19,6 +19,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
 from ganger.sources.saved.reader import read_saved_files
 from ganger.store.errors import BadArchive
+from ganger.store.files.compression import reject_log_or_backup
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -180,6 +181,7 @@ def _resolve_manifest_source(path: str | PastedText) -> tuple[Path | BinaryIO, s
         return sys.stdin.buffer, "standard input"
     if not Path(path).exists():
         raise CannotDo(f"{path} does not exist")
+    reject_log_or_backup(Path(path), "a manifest")
     return Path(path), path
 
 

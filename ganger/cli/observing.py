@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from ganger.cli.archives import display_name_of, first_line_of, rereadable_path
+from ganger.cli.archives import display_name_of, rereadable_path
 from ganger.cli.console import ProgressBar, format_kind_counts, print_note, progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
@@ -26,7 +26,7 @@ from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import ObservationSource, ReadTally, open_file_source
 from ganger.sources.reading.merge_lists import diff_object_lists
 from ganger.sources.reading.write_observations import write_sources_to_log
-from ganger.store.files.compression import open_archive, read_lines
+from ganger.store.files.compression import is_exported_log, open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import SMALL_CLUSTER_SIZE
@@ -35,7 +35,6 @@ from ganger.worker.listed_cluster import ListedCluster
 if TYPE_CHECKING:
     from ganger.store.engine import Store
 
-_EXPORT_MARKER = b'"format":"ganger-log"'
 _MAX_UNREAD_NOTES = 5
 _SMALL_FILE_BYTES = 1 << 20
 """The largest file that is read without a progress bar."""
@@ -48,9 +47,7 @@ def open_saved_or_running_cluster(
     """Read a cluster from files or an API server, print a summary of what was read, and yield it."""
     with ExitStack() as opened:
         paths = _rereadable_paths(observed, opened)
-        exported = next(
-            (file for file, path in paths if path.is_file() and _EXPORT_MARKER in first_line_of(path)), None
-        )
+        exported = next((file for file, path in paths if is_exported_log(path)), None)
         if exported is not None and len(paths) > 1:
             raise CannotDo(f"{display_name_of(exported)} is an exported log: give it alone")
         yield (
@@ -180,11 +177,13 @@ def _temporary_store(opened: ExitStack) -> "Store":
 def _open_snapshot_sources(
     observed: ObservedCluster, opened: ExitStack, tally: ReadTally
 ) -> list[ObservationSource]:
-    sources = open_sources(observed, _rereadable_paths(observed, opened), opened, tally)
-    if has_source_with_history(sources):
-        name = display_name_of(observed.files[0])
-        raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two of its points in time")
-    return sources
+    paths = _rereadable_paths(observed, opened)
+    if not any(is_exported_log(path) for _, path in paths):
+        sources = open_sources(observed, paths, opened, tally)
+        if not has_source_with_history(sources):
+            return sources
+    name = display_name_of(observed.files[0])
+    raise CannotDo(f"{name} is a log: give it with -f, and two of its moments with --since and --until")
 
 
 def open_sources(

@@ -156,7 +156,7 @@ def _load_job_kinds_into_settings(context: click.Context, _: click.Parameter, pa
     if paths and not context.resilient_parsing:
         from ganger.cli.manifest_files import read_job_kinds
 
-        context.obj = replace(_settings_of(context), declarations=read_job_kinds(paths))
+        context.obj = replace(_settings_of(context), declarations=read_job_kinds(paths), kind_files=paths)
 
 
 kinds_option: Decorator = click.option(
@@ -181,7 +181,7 @@ def saved_files_option(*names: str) -> Decorator:
         metavar="FILE|-",
         multiple=True,
         help="Ask about the cluster in a file, folder or archive: output of `kubectl get -o yaml`, a "
-        "support bundle, a recorded watch, or an audit log; can be repeated. Or one SQLite store.",
+        "support bundle, a recorded watch, or an audit log; can be repeated. Or one exported log or store.",
     )
 
 
@@ -209,6 +209,35 @@ def cluster_source_options(*names: str, files: str = "--from") -> Decorator:
         for option in (kinds_option, kubeconfig_option, context_option, saved_files_option(*names, files)):
             apply_source_options = option(apply_source_options)
         return cast(Command, apply_source_options)
+
+    return decorate
+
+
+def log_file_option(argument: str | None = None) -> Decorator:
+    """Return a decorator that adds `-f` for one log or store, which sets `Settings.file` or the store.
+
+    With `argument`, the file can also be given as an argument of that name.
+    """
+
+    def decorate(command: Command) -> Command:
+        @wraps(command)
+        def apply_log_file(*args: object, sources: tuple[Path, ...], **options: Any) -> object:
+            if argument is not None and (file := options.pop(argument)) is not None:
+                sources = (*sources, file)
+            if len(sources) > 1:
+                raise click.UsageError("give only one file to read", click.get_current_context())
+            if sources:
+                _use_cluster_instead_of_store(ObservedCluster(sources), options.get("server"))
+            return command(*args, **options)
+
+        path = click.Path(path_type=Path)
+        if argument is not None:
+            click.argument(argument, type=path, required=False)(apply_log_file)
+        text = "Read this exported log or SQLite store."
+        option = click.option(
+            "-f", "--filename", "sources", type=path, metavar="FILE|-", multiple=True, help=text
+        )
+        return cast(Command, option(apply_log_file))
 
     return decorate
 

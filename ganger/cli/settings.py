@@ -45,6 +45,12 @@ class Settings:
     observed: ObservedCluster | None = None
     declarations: "tuple[JobKind, ...] | None" = None
     """The kinds of job that `--kinds` declares; None if it is not given."""
+    kind_files: tuple[str, ...] = ()
+
+    @property
+    def file(self) -> Path | None:
+        """The first file that is read instead of the store."""
+        return self.observed.files[0] if self.observed and self.observed.files else None
 
     @property
     def reads_running_cluster(self) -> bool:

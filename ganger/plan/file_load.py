@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from ganger.plan.load import CannotPlan, Load, load_of_trace
 from ganger.simulate.traces import read_trace
-from ganger.store.files.compression import open_archive
+from ganger.store.files.compression import is_exported_log, open_archive, reject_backup
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -17,8 +17,16 @@ _MANIFEST_START: Final = re.compile(rb"\A[\s\[]*\{|^(?:- )?(?:apiVersion|kind|it
 _SNIFF_BYTES: Final = 1 << 14
 
 
-def read_load_from_file(path: Path, declarations: "Sequence[JobKind]" = ()) -> tuple[Load, tuple[str, ...]]:
-    """Read the nodes and jobs to simulate from a trace or cluster dump, with notes on skipped input."""
+def read_load_from_file(
+    path: Path, declarations: "Sequence[JobKind]" = ()
+) -> tuple[Load | None, tuple[str, ...]]:
+    """Read the nodes and jobs to simulate from a trace or cluster dump, with notes on skipped input.
+
+    The load is None if the file is a log, whose jobs `read_load_from_store` reads.
+    """
+    reject_backup(path, path)
+    if is_exported_log(path):
+        return None, ()
     if path.is_file():  # a pipe can be read only once
         with open_archive(path, "r") as file:
             has_objects = _MANIFEST_START.search(file.read(_SNIFF_BYTES))

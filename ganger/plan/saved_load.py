@@ -32,14 +32,14 @@ _EARLIER_QUEUES_NOTE: Final = "changes of the queues before the cluster was save
 _WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone (that wait counts as run time)"
 
 
-def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
-    """Read the nodes and jobs to simulate from a cluster dump.
+def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load | None:
+    """Read the nodes and jobs to simulate from a cluster dump; None for a watch or an audit log.
 
-    Raises CannotPlan if the file is a log or no job in it has ended, and BadSource if it cannot be read.
+    Raises CannotPlan if no job in it has ended, and BadSource if it cannot be read.
     """
     with open_file_source(path, str(path), tally := ReadTally(declarations=declarations)) as source:
         if source.kind != "objects":
-            raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
+            return None
         return read_load_from_source(source, str(path), tally.declarations)
 
 

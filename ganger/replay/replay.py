@@ -40,7 +40,7 @@ from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, decode_logged_attempt
 from ganger.store.beginnings import LogStart
-from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.files.archive import read_archive
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.store.log import ATTEMPT, EventLog
@@ -112,6 +112,14 @@ class ArchivedLog:
         """Return the State at which the log begins; None if at position 1. Raises BadArchive."""
         with open_archive(self.path, "r") as source:
             return read_archive(read_lines(source)).start
+
+    def head(self) -> LogHead:
+        """Return the end of the log, after all hashes were checked. Raises BadArchive."""
+        start = self.beginning()
+        head = EMPTY_HEAD if start is None else start.head
+        for event in self.events():
+            head = LogHead(event.position, event.hash, event.at)
+        return head
 
     def carried_events(self) -> Iterator[StoredEvent]:
         """Yield the events retained from before the log's start, oldest first. Raises BadArchive."""

@@ -26,7 +26,6 @@ from ganger.simulate.trace_jobs import (
     MAX_PODS_PER_JOB,
     NAMESPACE,
     TraceJob,
-    rebase_submit_times,
     resource_quantities,
 )
 from ganger.simulate.trace_tables import (
@@ -209,7 +208,7 @@ def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
         notes.append(
             f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
         )
-    return rebase_submit_times(list(jobs.values()))
+    return list(jobs.values())
 
 
 def _bad_sacct_output_error(table: TraceTable, line: int, problem: str) -> BadTrace:

@@ -77,19 +77,20 @@ def simulate(
     used_nodes = trace.nodes[:nodes]
     jobs = [job for job in trace.jobs if job.duration_s is not None]
     simulation = _Simulation(cluster, clock)
-    clock.advance_to(VIRTUAL_START_US)
+    start_us = VIRTUAL_START_US if trace.start_s is None else trace.start_s * SECOND
+    clock.advance_to(start_us)
     if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
         cluster.append([config], actor=ACTOR)
     priorities = sorted({job.priority for job in jobs})
     cluster.apply([*used_nodes, *map(priority_class_manifest, filter(None, priorities))], actor=ACTOR)
     for number, job in enumerate(jobs, 1):
-        simulation.advance_to_arrival(VIRTUAL_START_US + job.submit_s * SECOND // speedup)
+        simulation.advance_to_arrival(start_us + job.submit_s * SECOND // speedup)
         simulation.submit_job(job, may_be_victim=job.priority < priorities[-1])
         if progress is not None:
             progress(number, len(jobs))
     simulation.run_until(None)
     return simulation.build_summary(
-        nodes=len(used_nodes), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs)
+        start_us, nodes=len(used_nodes), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs)
     )
 
 
@@ -138,8 +139,8 @@ class _Simulation(JobController[SimulatedJob]):
             batch.apply(manifest, namespace=None)
         cluster.append(batch.payloads, actor=ACTOR)
 
-    def build_summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
-        end = max(self._cluster.state.at, VIRTUAL_START_US)
+    def build_summary(self, start_us: int, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
+        end = max(self._cluster.state.at, start_us)
         waits = {
             gang: sum(life.wait_durations(end))
             for gang, life in self._gangs.items()
@@ -165,7 +166,7 @@ class _Simulation(JobController[SimulatedJob]):
             longest=longest,
             first_rejection=None if longest is None else self._first_rejection.get(longest),
             gpu_permille=allocated * 1000 // allocatable if allocatable else None,
-            span_us=end - VIRTUAL_START_US,
+            span_us=end - start_us,
         )
 
     def _count_rejections(self, _: State, events: Sequence[Event]) -> None:

@@ -1,7 +1,7 @@
 """The jobs of a trace as manifests. Several Pods are a gang with a PodGroup; a single Pod has no group."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from math import ceil
 from typing import Any
 
@@ -102,12 +102,6 @@ class TraceJob:
             "priorityClassName": priority_class_manifest(self.priority)["metadata"]["name"],
             "priority": self.priority,
         }
-
-
-def rebase_submit_times(jobs: list[TraceJob]) -> list[TraceJob]:
-    """Return the jobs with submit times shifted so that the first falls in second 0."""
-    zero = int(min((job.submit_s for job in jobs), default=0))
-    return [replace(job, submit_s=job.submit_s - zero) for job in jobs]
 
 
 def priority_class_manifest(value: int) -> dict[str, Any]:

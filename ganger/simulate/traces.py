@@ -26,7 +26,6 @@ from ganger.simulate.trace_jobs import (
     NAMESPACE,
     QUEUE,
     TraceJob,
-    rebase_submit_times,
     resource_quantities,
 )
 from ganger.simulate.trace_tables import (
@@ -36,6 +35,7 @@ from ganger.simulate.trace_tables import (
     may_be_spreadsheet_date,
     spreadsheet_date_to_seconds,
 )
+from ganger.store.files.compression import reject_log_or_backup
 
 __all__ = [
     "GPU",
@@ -77,10 +77,13 @@ class Trace:
     nodes: tuple[dict[str, Any], ...]
     jobs: tuple[TraceJob, ...]
     notes: tuple[str, ...] = field(default=(), compare=False)
+    start_s: int | None = field(default=None, compare=False)
+    """The date from which submit times count, in seconds since 1970; None if the trace has no dates."""
 
 
 def read_trace(path: Path) -> Trace:
     """Read a folder or a file. Raises BadTrace if a file is missing or a field is not valid."""
+    reject_log_or_backup(path, "a trace")
     notes: list[str] = []
     of_nodes, of_jobs = path / "nodes.csv", path / "jobs.csv" if path.is_dir() else path
     has_nodes = path.is_dir() and (of_nodes.exists() or not of_jobs.exists())
@@ -88,19 +91,24 @@ def read_trace(path: Path) -> Trace:
     table = TraceTable(of_jobs, _HEADER_COLUMNS)
     if _has_jobs_csv_columns(table):
         divided = any(QUEUE in labels for _, labels in nodes.values())
-        jobs = _parse_jobs(table, notes, divided=divided, has_models=has_nodes)
+        jobs, has_dates = _parse_jobs(table, notes, divided=divided, has_models=has_nodes)
     elif sacct.has_sacct_header(table):
         jobs = sacct.read_sacct(table, notes)
+        has_dates = True
     else:
         raise BadTrace(
             f"{of_jobs}, line 1: must have a header with the columns {', '.join(_JOB_COLUMNS)}, "
             f"or be the output of `{sacct.SACCT_COMMAND}`"
         )
     jobs.sort(key=lambda job: (job.submit_s, job.name))
+    start_s = None
+    if has_dates and jobs:
+        start_s = int(jobs[0].submit_s)
+        jobs = [replace(job, submit_s=job.submit_s - start_s) for job in jobs]
     requests = {tuple(each.items()) for job in jobs for _, each in job.pod_counts_and_requests}
     unlimited = oversized_node_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
-    return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
+    return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes), start_s)
 
 
 def describe_trace_format(path: Path) -> str | None:
@@ -173,7 +181,10 @@ def _is_totals_row(row: TraceRow, column: str) -> bool:
     return _TOTAL.fullmatch(row.fields[column] or next(iter(row.fields.values()))) is not None
 
 
-def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_models: bool) -> list[TraceJob]:
+def _parse_jobs(
+    table: TraceTable, notes: list[str], *, divided: bool, has_models: bool
+) -> tuple[list[TraceJob], bool]:
+    """Return the jobs, and whether their submit times are dates, in seconds since 1970."""
     notes += table.unused_columns_note(
         (*_JOB_COLUMNS, *_MORE_JOB_COLUMNS, *(["gpu_model"] if has_models else []))
     )
@@ -217,28 +228,27 @@ def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_model
         )
     if not has_dates and jobs and all(may_be_spreadsheet_date(job.submit_s) for job in jobs):
         return _convert_spreadsheet_dates(table, jobs, notes, fractional)
-    return rebase_submit_times(jobs) if has_dates else jobs
+    return jobs, has_dates
 
 
 def _convert_spreadsheet_dates(
     table: TraceTable, jobs: list[TraceJob], notes: list[str], fractional: TraceRow | None
-) -> list[TraceJob]:
+) -> tuple[list[TraceJob], bool]:
     """Convert submit times from spreadsheet day numbers to seconds, unless they span over three years.
 
+    Returns the jobs, and whether they were converted.
     `fractional` is a row with a fractional duration. Raises BadTrace if durations look like days, too.
     """
     first, last = min(job.submit_s for job in jobs), max(job.submit_s for job in jobs)
     looks = f"{table.path}: submit_s looks like the day numbers of a spreadsheet"
     if last - first > _MAX_SPAN_DAYS:
         notes.append(f"{looks}, but is read as seconds; write dates as 2026-03-01 08:00:00")
-        return jobs
+        return jobs, False
     if fractional and all((job.duration_s or 0) < 60 for job in jobs):
         raise fractional.field_error("duration_s", "looks like days, as submit_s does: multiply it by 86400")
     since = rfc3339(spreadsheet_date_to_seconds(first) * SECOND)[:10]
     notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
-    return rebase_submit_times(
-        [replace(job, submit_s=spreadsheet_date_to_seconds(job.submit_s)) for job in jobs]
-    )
+    return [replace(job, submit_s=spreadsheet_date_to_seconds(job.submit_s)) for job in jobs], True
 
 
 def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:

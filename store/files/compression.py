@@ -6,8 +6,10 @@ can grow: the window of the compression, the size of the content, and the length
 
 import gzip
 import io
+import shlex
 import zlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final, Literal, Protocol, cast
@@ -15,7 +17,7 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 import zstandard
 
 from ganger.domain.admission.encodings import SNIFF_BYTES, converter_to_utf8
-from ganger.store.errors import BadArchive, TooLarge
+from ganger.store.errors import BadArchive, TooLarge, WrongKindOfFile
 
 MAX_WINDOW_BYTES: Final = 128 << 20
 """The largest window of the decompressor in bytes, which is also zstd's own default."""
@@ -50,6 +52,43 @@ def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
         return as_utf8_stream(open_decompressed(path.open("rb")))
     file = path.open("wb")
     return open_zstd_writer(file) if path.suffix == ".zst" else file
+
+
+def first_line_of(path: Path) -> bytes:
+    """Return the beginning of a file's first line, which shows its format. Raises BadArchive."""
+    with open_archive(path, "r") as source:
+        return source.readline(1024)
+
+
+def is_exported_log(path: Path) -> bool:
+    return _has_format(path, b"ganger-log")
+
+
+def reject_backup(path: Path, given: Path) -> None:
+    """Raise WrongKindOfFile if `path` is a backup. `given` is the user's name for it."""
+    if _has_format(path, b"ganger-backup"):
+        raise WrongKindOfFile(
+            f"{given} is a backup: restore it with `ganger db restore {shlex.quote(str(given))}"
+            " --store restored.db`, then use --store restored.db"
+        )
+
+
+def reject_log_or_backup(path: Path, expected: str) -> None:
+    """Raise WrongKindOfFile if `path` is an exported log or a backup. `expected` is such as "a store"."""
+    reject_backup(path, path)
+    if is_exported_log(path):
+        name = shlex.quote(str(path))
+        raise WrongKindOfFile(
+            f"{path} is an exported log, not {expected}: ask about it as in `ganger why -A -f {name}` or"
+            f" `ganger whatif --from {name}`, or read it into a store with `ganger log import {name}`"
+        )
+
+
+def _has_format(path: Path, name: bytes) -> bool:
+    """Return whether a file's header names this format. A pipe is not looked at: it can be read only once."""
+    with suppress(BadArchive, OSError):  # the reader of the file reports these
+        return path.is_file() and b'"format":"%b"' % name in first_line_of(path)
+    return False
 
 
 def open_zstd_writer(file: BinaryIO, *, close: bool = True) -> BinaryIO:

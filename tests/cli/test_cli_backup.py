@@ -152,7 +152,9 @@ def test_restore_rejects_a_database_or_log_file_and_creates_no_store(
 def test_log_import_rejects_a_backup_file(memory_cluster: MemoryCluster, ganger: Ganger) -> None:
     ganger("db", "backup", "b")
     told = ganger.error("--cluster", "new", "log", "import", "b")
-    assert told == "error: b, line 1: this is not a ganger-log file but 'ganger-backup'"
+    assert told == (
+        "error: b is a backup: restore it with `ganger db restore b --store restored.db`, then use --store restored.db"
+    )
 
 
 def test_backup_of_a_missing_store_fails_and_creates_no_file(ganger: Ganger, folder: Path) -> None:

@@ -117,7 +117,7 @@ def test_old_schema_database_is_read_and_backed_up_without_an_upgrade(postgres_u
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
     assert answers(ganger, standby, folder) == expected
     assert schema_versions(postgres_url).current == "0003"
-    assert "run `ganger db upgrade`" in ganger.error("--store", postgres_url, "delete", "pod", "a")
+    assert "run `ganger db upgrade --store " in ganger.error("--store", postgres_url, "delete", "pod", "a")
 
 
 def test_outdated_snapshots_cause_one_warning_until_db_upgrade(ganger):

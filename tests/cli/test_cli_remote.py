@@ -258,9 +258,8 @@ def test_unreachable_server_gives_a_cannot_be_reached_error(ganger: Ganger) -> N
 
 def test_whatif_save_on_a_server_suggests_commands_with_that_server(server: str, ganger: Ganger) -> None:
     kept = ganger("whatif", "--save", "fork", "--server", server)
-    words = kept.err.removeprefix("Saved as cluster fork: ganger ").split()
 
-    assert words == ["--cluster", "fork", "queue,", "why,", "history", "--server", server]
+    assert kept.err == f"Saved as cluster fork. Try: `ganger why -A --server {server} --cluster fork`\n"
     assert ganger("--cluster", "fork", "queue", "--server", server).code == 0
 
 

@@ -35,7 +35,7 @@ def test_postgres_is_upgraded_on_command_only(bare_postgres_url: str, ganger: Ga
     store = ("--store", bare_postgres_url)
 
     for words in (["get", "pods"], ["apply", "-f", "-"]):
-        assert "run `ganger db upgrade`" in ganger.error(*store, *words, stdin=MANIFESTS)
+        assert "run `ganger db upgrade --store " in ganger.error(*store, *words, stdin=MANIFESTS)
     assert ganger(*store, "db", "current").code == 1
     assert ganger.out(*store, "db", "upgrade") == f"none -> {REVISION}\n"
     assert ganger.out(*store, "db", "current") == f"{REVISION} (up to date)\n"

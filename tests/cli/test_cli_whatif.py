@@ -141,7 +141,7 @@ def test_whatif_save_stores_the_fork_as_a_new_queryable_cluster(
 ) -> None:
     found = ganger("whatif", "--at", "5", "-f", more, "--save", "try")
 
-    assert found.err == "Saved as cluster try: ganger --cluster try queue, why, history, replay\n"
+    assert found.err == "Saved as cluster try. Try: `ganger why -A --cluster try`\n"
     assert "is Scheduled" in ganger.out("--cluster", "try", "why", "pg/big")
     assert ganger("--cluster", "try", "log", "verify").code == 0
     again = ganger.error("whatif", "--save", "try")

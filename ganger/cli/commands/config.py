@@ -37,6 +37,7 @@ def command() -> None:
 @options.output_option("yaml", "json")
 @options.at_option
 @options.server_option
+@options.log_file_option()
 @pass_settings
 def show(settings: Settings, output: str | None, at: str | None, server: str | None) -> None:
     """Print the current configuration. `set` accepts the output."""

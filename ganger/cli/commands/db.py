@@ -11,6 +11,7 @@ import click
 from ganger.cli.console import print_json, print_note, progress_bar
 from ganger.cli.options import STDIO_PATH, output_option
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.flags import hint_command
 
 if TYPE_CHECKING:
     from ganger.store.engine import Store
@@ -64,7 +65,7 @@ def restore(settings: Settings, file: Path) -> None:
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
-    with rereadable_path(file) as path:
+    with rereadable_path(file, backups=True) as path:
         with path.open("rb") as content:
             with suppress(StoreMissing), open_configured_store(settings, create=False) as store:
                 require_empty_store(store)
@@ -112,7 +113,9 @@ def current(settings: Settings) -> int:
     if version == wanted:
         print(f"{version} (up to date)")
         return 0
-    advice = "run `ganger db upgrade`" if version is None or version < wanted else "upgrade ganger"
+    advice = (
+        f"run `{hint_command('db upgrade')}`" if version is None or version < wanted else "upgrade ganger"
+    )
     print(f"{version or 'none'} (this ganger needs {wanted}: {advice})")
     return 1
 

@@ -1,7 +1,7 @@
 """`ganger log`."""
 
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, BinaryIO
 import click
 
 from ganger.cli import options
-from ganger.cli.archives import first_line_of, import_exported_log, require_empty_cluster_log
+from ganger.cli.archives import import_exported_log, require_empty_cluster_log, rereadable_path
 from ganger.cli.atomic_write import write_atomically
-from ganger.cli.console import print_note, progress_bar, warn
+from ganger.cli.console import escape_to_one_line, print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.open_cluster import create_cluster_atomically
@@ -19,7 +19,9 @@ from ganger.cli.options import STDIO_PATH, server_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import signals_as_interrupt
 from ganger.cli.targets import PeriodQuery
+from ganger.domain.errors import CorruptLog
 from ganger.store.chain import LogHead
+from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
     from ganger.cli.redaction_key import Codebook
@@ -38,32 +40,61 @@ def command() -> None:
 
 
 @command.command()
+@options.log_file_option("log")
 @pass_settings
 def head(settings: Settings) -> None:
-    """Print the position and hash of the newest event."""
+    """Print the position and hash of the newest event, of the store or of the exported log LOG."""
     from ganger.cli.open_cluster import open_log
+    from ganger.replay.replay import ArchivedLog
 
-    with open_log(settings) as log:
-        print(_format_position_and_hash(log.head()))
+    if settings.file is not None:
+        with rereadable_path(settings.file) as path:
+            newest = ArchivedLog(path).head()
+    else:
+        with open_log(settings) as log:
+            newest = log.head()
+    print(_format_position_and_hash(newest))
 
 
 @command.command()
+@options.log_file_option("log")
 @pass_settings
 def verify(settings: Settings) -> int:
-    """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position."""
-    from ganger.cli.open_cluster import open_log
-    from ganger.domain.errors import CorruptLog
-    from ganger.store.verify import verify_log as verify_log
+    """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position.
 
-    with open_log(settings) as log:
-        newest = log.head()
-        try:
-            with progress_bar("verifying") as bar:
-                found = verify_log(log, deep=True, progress=lambda done: bar(done, newest.position))
-        except CorruptLog as error:
-            print(f"corrupt: {error}")
-            return 1
-    print(f"{_format_position_and_hash(found)} verified")
+    LOG is an exported log, or - for standard input. The default is the log in the store.
+    """
+    from ganger.cli.open_cluster import open_log
+    from ganger.replay.exporting.validate_log import validate_log
+    from ganger.replay.replay import ArchivedLog
+    from ganger.store.files.archive import parse_header
+    from ganger.store.files.compression import first_line_of
+    from ganger.store.verify import verify_log
+
+    if settings.file is None:
+        with open_log(settings) as log:
+            return _print_verification(
+                lambda progress: verify_log(log, deep=True, progress=progress), log.head().position
+            )
+    with rereadable_path(settings.file) as path:
+        header = parse_header(first_line_of(path))  # a file that is no log is wrong use, and not damage
+
+        def verify_file(progress: Callable[[int], None]) -> LogHead:
+            validate_log(ArchivedLog(path), progress)
+            return ArchivedLog(path).head()
+
+        return _print_verification(verify_file, header.last_position)
+
+
+def _print_verification(check: Callable[[Callable[[int], None]], LogHead], last_position: int) -> int:
+    """Run `check` with a progress bar, print the head or the damage, and return the exit code."""
+    try:
+        with progress_bar("verifying") as bar:
+            newest = check(lambda done: bar(done, last_position))
+    except (BadArchive, CorruptLog) as error:
+        print(f"corrupt: {escape_to_one_line(str(error))}")
+        return 1
+    print(f"{_format_position_and_hash(newest)} verified")
     return 0
 
 
@@ -79,6 +110,7 @@ def verify(settings: Settings) -> int:
     help="Redact with the pseudonyms in KEYFILE and add new ones to it.",
 )
 @server_option
+@options.log_file_option()
 @pass_settings
 def export(
     settings: Settings,
@@ -95,11 +127,13 @@ def export(
     --since begins with the state of the cluster at that time. KEYFILE tells which pseudonym stands for which
     name: keep it secret. With --server, you must be allowed to read all namespaces.
     """
+    if file and file != STDIO_PATH and file.resolve() == (settings.file or Path(settings.store)).resolve():
+        raise CannotDo(f"{file} is the file that is read: write the export to another file")
     codebook = None if not redact and redact_key is None else _load_codebook(redact_key)
     with signals_as_interrupt():
         if server is not None:
             written = _export_from_server(server, settings.cluster, file, PeriodQuery(since, until), codebook)
-        elif since is None and until is None and codebook is None:
+        elif since is None and until is None and codebook is None and settings.file is None:
             written = _export_whole_log(settings, file)
         else:
             from ganger.cli.source.backends import open_for_reading
@@ -122,9 +156,9 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     kube-scheduler-simulator. ganger explains such a cluster, but does not schedule or change it. After an
     error, nothing is imported.
     """
-    from ganger.cli.archives import rereadable_path
     from ganger.cli.open_cluster import check_cluster_name
     from ganger.store.files.archive import may_be_archive
+    from ganger.store.files.compression import first_line_of
 
     check_cluster_name(settings.cluster)
     with ExitStack() as opened:

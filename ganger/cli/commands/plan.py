@@ -84,7 +84,6 @@ class _GoalParam(click.ParamType):
 
 
 @click.command()
-@click.argument("trace", type=click.Path(path_type=Path), required=False)
 @click.option(
     "--policy",
     "named",
@@ -116,9 +115,9 @@ class _GoalParam(click.ParamType):
     help="Find how many nodes keep the mean, p95 or max wait of GPU jobs within a time, as in p95=1h.",
 )
 @click.option(
-    "--since", type=MomentParam(), help="Take the store's jobs from this position, time or age (30d)."
+    "--since", type=MomentParam(), help="Take the log's jobs from this position, time or age (30d)."
 )
-@click.option("--until", type=MomentParam(), help="Take the store's jobs up to this position, time or age.")
+@click.option("--until", type=MomentParam(), help="Take the log's jobs up to this position, time or age.")
 @click.option(
     "--speedup",
     type=FactorParam(),
@@ -143,11 +142,11 @@ class _GoalParam(click.ParamType):
 @options.context_option
 @options.kubeconfig_option
 @options.kinds_option
+@options.log_file_option("trace")
 @pass_settings
 def command(
     settings: Settings,
     *,
-    trace: Path | None,
     named: tuple[str, ...],
     queues: tuple[str, ...],
     by: str | None,
@@ -168,8 +167,8 @@ def command(
     """Simulate past jobs with other nodes, other queues or another policy.
 
     The jobs come from the store, or from TRACE: a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
-    output of `sacct -P`, or a saved cluster. With --context they are the jobs that a running cluster still
-    has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
+    output of `sacct -P`, a saved cluster, or a log. With --context they are the jobs that a running cluster
+    still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
 
     Exit code 1: under some policy and queues, no number of nodes meets --goal, or the runs cannot tell.
     """
@@ -186,7 +185,7 @@ def command(
     from ganger.plan.plan import CapacityPlanner, RunName
 
     settings = _settings_with_kube_context(
-        settings, trace, context, kubeconfig, {"--since": since, "--until": until}
+        settings, context, kubeconfig, {"--since": since, "--until": until}
     )
     _reject_option_conflict({"--dask": dask}, {"--workers": workers})
     _require_chart_folder_exists(chart)
@@ -194,7 +193,6 @@ def command(
     configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, store_config = _read_jobs_nodes_and_config(
         settings,
-        trace,
         since,
         until,
         partial(_add_nodes_if_trace_has_none, node=node, nodes=nodes, goal=goal),
@@ -262,16 +260,18 @@ def command(
 
 def _settings_with_kube_context(
     settings: Settings,
-    trace: Path | None,
     context: str | None,
     kubeconfig: Path | None,
     window: dict[str, object],
 ) -> Settings:
     """Return `settings` with `--context` and `--kubeconfig` applied. Reject conflicting options."""
+    given = click.get_current_context().params
+    file = given["trace"] or given["sources"] or None
+    _reject_option_conflict({"TRACE": file}, {"--context": context, "--kubeconfig": kubeconfig})
     if context is not None or kubeconfig is not None:
         settings = replace(settings, observed=ObservedCluster((), context, kubeconfig, settings.overrides))
-    _reject_option_conflict({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
-    _reject_option_conflict({"a running cluster": settings.observed}, window)
+    if settings.reads_running_cluster:
+        _reject_option_conflict({"a running cluster": settings.observed}, window)
     return settings
 
 
@@ -366,25 +366,29 @@ def _add_nodes_if_trace_has_none(
 
 def _read_jobs_nodes_and_config(
     settings: Settings,
-    trace: Path | None,
     since: str | None,
     until: str | None,
     with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
-    """Return the jobs and nodes to simulate and, for a store, its scheduler configuration."""
+    """Return the jobs and nodes to simulate and, for a log, its scheduler configuration."""
     from ganger.cli.source.backends import open_for_reading
     from ganger.plan.file_load import read_load_from_file
     from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
     from ganger.store.errors import StoreMissing
 
-    if trace is not None:
+    trace = settings.file
+    if trace is not None and trace != options.STDIO_PATH:
         load, notes = read_load_from_file(trace, settings.declarations or ())
-        load = with_nodes(load)
-        for each in notes:
-            print_note(each)
-        return load, None
+        if load is not None:
+            _reject_option_conflict(
+                {"TRACE, unless it is a log": trace}, {"--since": since, "--until": until}
+            )
+            load = with_nodes(load)
+            for each in notes:
+                print_note(each)
+            return load, None
     with ExitStack() as stack:
-        if settings.observed is not None:
+        if settings.observed is not None and trace is None:
             return with_nodes(_read_live_jobs_and_nodes(settings.observed, settings, stack)), None
         try:
             cluster = stack.enter_context(open_for_reading(settings))

@@ -1,7 +1,6 @@
 """`ganger replay`."""
 
 import sys
-from pathlib import Path
 from time import monotonic
 
 import click
@@ -14,20 +13,20 @@ from ganger.cli.console import (
     progress_bar,
     wrap_for_stream,
 )
-from ganger.cli.options import output_option
+from ganger.cli.options import log_file_option, output_option
 from ganger.cli.settings import Settings, pass_settings
 
 
 @click.command()
-@click.argument("log", metavar="[LOG]", required=False, type=click.Path(path_type=Path))
 @click.option(
     "--against-current",
     is_flag=True,
     help="Also repeat decisions that later or unknown revisions of the rules made.",
 )
 @output_option("json")
+@log_file_option("log")
 @pass_settings
-def command(settings: Settings, log: Path | None, against_current: bool, output: str | None) -> int:
+def command(settings: Settings, against_current: bool, output: str | None) -> int:
     """Repeat every scheduling decision of a log and compare the results.
 
     LOG is an exported log, or - for standard input. The default is the log in the store, whose snapshots are
@@ -40,11 +39,11 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
 
     started = monotonic()
     with progress_bar("replaying") as bar:
-        if log is not None:
+        if settings.file is not None:
             from ganger.cli.archives import rereadable_path
             from ganger.replay.exporting.validate_log import validate_log
 
-            with rereadable_path(log) as file:
+            with rereadable_path(settings.file) as file:
                 validate_log(ArchivedLog(file))
                 result = replay(ArchivedLog(file), bar, against_current=against_current)
         else:

@@ -15,6 +15,7 @@ from ganger.cli.source.changes import (
     parse_node_changes,
     read_change_manifests,
 )
+from ganger.cli.source.flags import hint_command
 from ganger.cli.targets import NamedObject, parse_named_targets
 from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
@@ -153,10 +154,7 @@ def command(
             render_whatif(result, all_waiting=all_waiting, needs_job=require_start, screen=current_screen())
         )
     if save is not None:
-        commands = (
-            "queue, why, history, replay" if server is None else f"queue, why, history --server {server}"
-        )
-        print_note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
+        print_note(f"Saved as cluster {save}. Try: `{hint_command('why -A', cluster=save)}`")
     if require_start:
         return {True: 0, False: 1, None: 2}[would_all_jobs_start(result.submitted)]
     return 0 if result.same else 1

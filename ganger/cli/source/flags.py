@@ -1,10 +1,12 @@
 """The flags after a command that choose which store or cluster it reads.
 
 `--store` and `--cluster` mean the same there as before the command. `kubectl ganger` also takes kubectl's
-flags for who asks which cluster.
+flags for who asks which cluster. A command that is printed as a hint repeats all these flags.
 """
 
 import copy
+import os
+import re
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -13,7 +15,9 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from ganger.cli.settings import ObservedCluster, Settings, is_store_file
+from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings, is_store_file
+from ganger.domain.errors import GangerError
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
@@ -34,6 +38,10 @@ _STORE_OPTIONS_KEY: Final = "ganger.store_options"
 """The key in `Context.meta` for the values that were given after a command."""
 
 _INSECURE_FLAG: Final = "--insecure-skip-tls-verify"
+
+_HINT: Final = r"`ganger ((?:why |quota |history |reproduce |whatif|replay|apply|db upgrade)[^`]*)`"
+"""A command in a message that is meant for the source that is being read."""
+_COMPLETE_HINT: Final = r" (-f|--from|--store|--cluster|--server|--context|--kubeconfig|--help)\b"
 
 
 def add_store_options(name: str, command: click.Command) -> click.Command:
@@ -77,7 +85,13 @@ def _wrap_with_store_options(
             # As before the command, a store replaces the cluster that `kubectl ganger` asks by default.
             observed = None if settings.overrides == NO_OVERRIDES else settings.observed
             context.obj = replace(settings, **store_options, observed=observed)
-        return callback(**options)
+        try:
+            return callback(**options)
+        except GangerError as error:
+            message = add_source_to_hints(str(error))
+            if message == str(error) or isinstance(error, FromServer):
+                raise
+            raise CannotDo(message) from error
 
     return apply_store_options
 
@@ -199,6 +213,55 @@ def normalize_boolean_flags(words: Iterable[str]) -> list[str]:
         for word in words
         if word != f"{_INSECURE_FLAG}=false"
     ]
+
+
+def add_source_to_hints(message: str) -> str:
+    """Add the source flags to each suggested command in `message` that names no source."""
+    if "`ganger " not in message:
+        return message
+
+    def complete(hint: re.Match[str]) -> str:
+        return hint[0] if re.search(_COMPLETE_HINT, hint[1]) else f"`{hint_command(hint[1])}`"
+
+    return re.sub(_HINT, complete, message)
+
+
+def hint_command(words: str, *, cluster: str | None = None) -> str:
+    """Return the command line that runs `words`, such as `why -A`, on the source of the running command.
+
+    `cluster` names another cluster of the same store or server. Passwords and tokens are hidden.
+    """
+    context = click.get_current_context(silent=True)
+    settings = None if context is None else context.find_object(Settings)
+    if context is None or settings is None:
+        return f"ganger {words}"
+    command = words.partition(" ")[0]
+    server = context.params.get("server")
+    observed = settings.observed
+    if observed is None or server is not None or command in ("db", "apply"):
+        place = _store_flag("store", settings.store, DEFAULT_STORE)
+        if server is not None:
+            place = _format_flag("--server", mask_secrets(server))
+        return f"ganger {words}{place}{_store_flag('cluster', cluster or settings.cluster, DEFAULT_CLUSTER)}"
+    flags = [_format_flag("--from" if command == "whatif" else "-f", file) for file in observed.files]
+    flags.append(_format_flag("--context", observed.context))
+    flags.append(_format_flag("--kubeconfig", observed.kubeconfig))
+    flags.append(format_kubectl_flags(observed.overrides))
+    if command not in ("log", "replay"):
+        flags += (_format_flag("--kinds", file) for file in settings.kind_files)
+    return f"{context.find_root().info_name} {words}{''.join(flags)}"
+
+
+def _store_flag(name: str, value: str, default: str) -> str:
+    """Format `--store` or `--cluster`; nothing if the next command has this value without the flag."""
+    if value == (os.environ.get(f"GANGER_{name.upper()}") or default):
+        return ""
+    is_file = os.access(value, os.F_OK)
+    return _format_flag(f"--{name}", value if is_file else mask_secrets(value))
+
+
+def _format_flag(flag: str, value: object) -> str:
+    return "" if value is None else f" {flag} {shlex.quote(str(value))}"
 
 
 def format_kubectl_flags(overrides: Overrides) -> str:

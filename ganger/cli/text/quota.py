@@ -6,6 +6,7 @@ from typing import Final
 from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
+from ganger.cli.source.flags import hint_command
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.describing.figures import format_subject
@@ -90,4 +91,4 @@ def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None
     for job in shown:
         yield queue, _job_name(job), state, job.since or "-", job.amounts_in_words() or "-"
     if more := len(jobs) - len(shown):
-        yield queue, f"and {more} more", state, "-", f"see `ganger quota {queue}`"
+        yield queue, f"and {more} more", state, "-", f"see `{hint_command(f'quota {queue}')}`"

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.cli.console import align_columns
+from ganger.cli.source.flags import hint_command
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
@@ -91,8 +92,8 @@ def _inspection_commands(divergence: Divergence) -> list[str]:
     namespace, _, name = key.partition("/")
     target = f"{kind} {name} -n {namespace}"
     return [
-        f"ganger why {target} --at {divergence.attempt}",
-        f"ganger get nodes,pods -A --at {divergence.snapshot}",
+        hint_command(f"why {target} --at {divergence.attempt}"),
+        hint_command(f"get nodes,pods -A --at {divergence.snapshot}"),
     ]
 
 

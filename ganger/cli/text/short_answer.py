@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.cli.console import STATUS_COLOURS
+from ganger.cli.source.flags import hint_command
 from ganger.cli.text.lines import LABEL, TextLines, UnbrokenLine, truncate_line, wrap_lines
 from ganger.domain.findings.finding import Effect, Fix, Outlook, Stage
 from ganger.domain.findings.shortage import Horizon
@@ -270,7 +271,9 @@ def _remedy_search_limit_lines(answer: Explanation, width: int, *, is_whole: boo
 
 def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
     yield from wrap_lines(describe_remedy(remedy), width, hang=2)
-    yield from (UnbrokenLine(f"  {each}") for each in remedy.commands)
+    for command in remedy.commands:
+        program, _, words = command.partition(" ")
+        yield UnbrokenLine(f"  {hint_command(words) if program == 'ganger' else command}")
 
 
 def _remedy_without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
