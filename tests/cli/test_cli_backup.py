@@ -153,7 +153,8 @@ def test_log_import_rejects_a_backup_file(memory_cluster: MemoryCluster, ganger:
     ganger("db", "backup", "b")
     told = ganger.error("--cluster", "new", "log", "import", "b")
     assert told == (
-        "error: b is a backup: restore it with `ganger db restore b --store restored.db`, then use --store restored.db"
+        "error: b is a backup: restore it with `ganger db restore b --store restored.db`,"
+        " then use --store restored.db"
     )
 
 
