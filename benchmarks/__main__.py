@@ -34,6 +34,7 @@ MODULES = {
     "why_waiting": ("P67", "P68"),
     "why_growth": ("P130", "P131", "P132", "P133", "P134"),
     "why_large": ("P66",),
+    "reproduce": ("P170", "P171"),
     "honest_waits": ("P140", "P141"),
     "story": ("P142", "P143", "P144"),
     "schedule": ("P70", "P74", "P75"),

@@ -68,11 +68,11 @@ def _objects(nodes: int, daemons: int, settings: int) -> Iterator[Manifest]:
             yield gpu_pod("notebooks", "notebook", number, name, 1, settings)
     start, sizes, teams = WITH_NOTEBOOK.stop, cycle((1, 2, 2, 4, 8, 16, 32)), count()
     while busy := names[start : start + next(sizes)]:
-        yield from _gang(f"team-{next(teams) % 20}", f"run-{start}", busy, settings)
+        yield from gpu_gang(f"team-{next(teams) % 20}", f"run-{start}", busy, settings)
         start += len(busy)
     for number, size in zip(range(nodes // 10), cycle((20, 24, 32))):
-        yield from _gang(f"team-{number % 20}", f"queued-{number}", [""] * size, settings)
-    group, *pods = _gang("research", "wanted", [""] * 12, settings)
+        yield from gpu_gang(f"team-{number % 20}", f"queued-{number}", [""] * size, settings)
+    group, *pods = gpu_gang("research", "wanted", [""] * 12, settings)
     owner = {"apiVersion": "batch/v1", "controller": True, "kind": "Job", "name": "train", "uid": "train"}
     for pod in pods:
         pod["metadata"]["ownerReferences"] = [owner]
@@ -98,7 +98,7 @@ def gpu_node(name: str, number: int) -> Manifest:
     }
 
 
-def _gang(namespace: str, name: str, nodes: list[str], settings: int) -> Iterator[Manifest]:
+def gpu_gang(namespace: str, name: str, nodes: list[str], settings: int) -> Iterator[Manifest]:
     yield {
         "apiVersion": "scheduling.k8s.io/v1beta1",
         "kind": "PodGroup",

@@ -37,7 +37,7 @@ class Answer:
     wording: tuple[object, ...] = field(default=(), compare=False)
     """The words of the main cause, and the counts of the job's Pods."""
     problems: frozenset[str] = field(default=frozenset(), compare=False)
-    """The codes of all findings, and the objects that were not understood."""
+    """The codes and effects of all findings, and the objects that were not understood."""
 
     def __str__(self) -> str:
         shortage = self.resource and f"short of {self.resource} by {self.shortfall} of {self.needed}"
@@ -54,7 +54,7 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
         explanation = why_job(cluster, job, position=position, now=now)
     except GangerError:
         raise
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - the crash is what is reproduced
         return _answer_of_crash(error)
     answer = Answer(outlook=explanation.outlook or "", wording=(explanation.job,))
     if not explanation.findings:
@@ -64,7 +64,7 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
         answer,
         code=main.code,
         wording=(explanation.job, main.summary, main.clauses),
-        problems=frozenset(each.code for each in explanation.findings),
+        problems=frozenset(f"{each.code} {each.status}" for each in explanation.findings),
     )
     if not (shortage := main.shortage):
         return answer
@@ -79,7 +79,7 @@ def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
             answer = answer_of(cluster, job)
     except GangerError as error:
         return Answer(failure=str(error))
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - the crash is what is reproduced
         return _answer_of_crash(error)
     return replace(answer, problems=answer.problems | not_understood)
 

@@ -1,4 +1,4 @@
-"""The fields that a reproduction may lose. A field goes from all objects of a kind, so that they stay alike."""
+"""The fields that a reproduction may lose. A field goes from all objects of a kind at once."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, TypeAlias
@@ -16,13 +16,14 @@ _ALWAYS_KEPT: Final = frozenset(
         ("metadata", "deletionTimestamp"),
         ("spec", "nodeName"),
         ("spec", "schedulingGroup"),
+        ("spec", "suspend"),
         ("status", "phase"),
     }
 )
 """What an object is, whose it is, and whether it runs. Without these it would tell of another cluster."""
 
 _ONLY_THINNED: Final = frozenset({"metadata", "spec", "containers", "allocatable", "requests"})
-"""These go only with their parent or their last field: a reader looks here, and not at what they default to."""
+"""These go only with their parent or their last field: a reader looks here, not at their defaults."""
 
 _KEYS_OF_ENTRY: Final = frozenset({"name", "type", "status"})
 
@@ -50,6 +51,8 @@ def optional_fields(objects: Collection[Mapping[str, Any]]) -> list[FieldPath]:
     needed = {path for path in paths if path[1:] in _ALWAYS_KEPT}
     owners = (owner for each in objects for owner in each["metadata"].get("ownerReferences") or ())
     needed |= {(owner.get("kind"), "metadata", "uid") for owner in owners}
+    requested = {path[-1] for path in paths if path[-2] in ("requests", "limits")}
+    needed |= {("Node", "status", "allocatable", resource) for resource in ("pods", *requested)}
     needed |= {path[:2] for path in needed}
     return sorted(path for path in paths - needed if path[-1] not in _ONLY_THINNED)
 
@@ -79,7 +82,8 @@ def _pruned(value: Any, path: FieldPath, dropped: Collection[FieldPath]) -> Any:
         for name, child in children:
             if (*path, name) not in dropped:
                 rest = _pruned(child, (*path, name), dropped)
-                if rest or not child:
+                is_meaningful_if_empty = not child and name != "spec"  # such as `namespaceSelector: {}`
+                if rest or is_meaningful_if_empty:
                     yield name, rest
 
     if isinstance(value, dict):
