@@ -30,10 +30,11 @@ _KEYS_OF_ENTRY: Final = frozenset({"name", "type", "status"})
 _INDIVISIBLE: Final = frozenset(
     {
         "involvedObject",
-        "labelSelector",
         "matchExpressions",
-        "matchFields",
         "namespaceSelector",
+        "nodeAffinity",
+        "podAffinity",
+        "podAntiAffinity",
         "regarding",
         "schedulingPolicy",
         "selector",
@@ -82,7 +83,7 @@ def _pruned(value: Any, path: FieldPath, dropped: Collection[FieldPath]) -> Any:
         for name, child in children:
             if (*path, name) not in dropped:
                 rest = _pruned(child, (*path, name), dropped)
-                is_meaningful_if_empty = not child and name != "spec"  # such as `namespaceSelector: {}`
+                is_meaningful_if_empty = not child and name not in _ONLY_THINNED  # as in `selector: {}`
                 if rest or is_meaningful_if_empty:
                     yield name, rest
 
