@@ -94,6 +94,12 @@ def test_whatif_preempts_by_the_policy_that_the_lease_names(ganger):
     )
 
 
+def test_whatif_prefers_a_given_configuration_to_the_policy_of_the_lease(ganger):
+    default_policy = "{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration}"
+    question = "whatif", "-f", str(CLUSTERS / "urgent.yaml"), "--from", path_of("cluster-eight")
+    assert "1 preempted" in ganger(*question, "--config", "-", stdin=default_policy).out
+
+
 def test_queue_shows_the_priority_of_a_workload_and_puts_a_deactivated_one_last(ganger):
     waiters = json.loads(ganger("queue", "-f", path_of("priorities-in-kueue"), "-o", "json").out)["waiters"]
     rows = [(each["job"].rpartition("/")[2], each["place"], each["priority"]) for each in waiters]

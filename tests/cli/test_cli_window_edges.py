@@ -6,8 +6,10 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduling.cycle import decide
 from support.commands.cli_world import Ganger, MemoryCluster
 from support.objects.build import node, pod
+from support.running.observed import refused
 from support.running.threaded_server import serving
 
 
@@ -56,3 +58,28 @@ def test_a_server_gives_the_same_warning_once(attempts: MemoryCluster, ganger: G
     with serving(attempts) as url:
         warnings = {ganger(*export, "--server", url, *more).err for more in ((), ("--redact",))}
     assert warnings == {ganger(*export).err}
+
+
+def test_the_flag_reaches_back_to_the_state_on_which_the_attempt_is_based(
+    folder: Path, ganger: Ganger
+) -> None:
+    cluster = MemoryCluster(folder).apply(node("n1", gpu=1), pod("large", gpu=2)).cluster
+    decision = decide(cluster.state, cluster.clock.now())
+    assert decision is not None
+    cluster.apply([pod("gated", gates=["example.com/quota"])])
+    cluster.append(decision.payloads, actor="scheduler")
+
+    assert ganger("log", "export", "--since", "4").err.endswith("to include it, use --since 2\n")
+    assert ganger("log", "export", "--since", "3").err.endswith("to replay it, use --since 2\n")
+    window = ganger.out("log", "export", "--since", "2")
+    assert "1 attempt decided again\nsame: " in ganger.out("replay", "-", stdin=window)
+
+
+def test_the_rejection_of_a_recorded_scheduler_is_named(folder: Path, ganger: Ganger) -> None:
+    objects = [node("n1", gpu=1), refused(pod("large", gpu=2), "0/1 nodes are available")]
+    ganger("log", "import", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    (rejection,) = json.loads(ganger("rejections", "-o", "json").out)["items"]
+    position = str(rejection["position"])
+    assert (
+        f"the scheduler's verdict at position {position}" in ganger("log", "export", "--since", position).err
+    )
