@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from ganger.cli.console import format_kind_counts, print_note, warn
 from ganger.cli.errors import CannotDo
+from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
@@ -110,6 +111,8 @@ def read_manifests(
             else:
                 documents += _expand_job_to_pods(document)
     skipped = Counter(each["kind"] for each in left_out)
+    if CONFIGURATION.name in skipped:
+        warn(f"-f skips a {CONFIGURATION.name}; to try it, use `ganger whatif --config FILE`")
     if not documents:
         others = f" that matter for scheduling (skipped: {format_kind_counts(skipped)})" if skipped else ""
         raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")

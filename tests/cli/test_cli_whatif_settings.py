@@ -75,8 +75,13 @@ def test_another_order_shows_which_job_gains_and_which_pays(
 @pytest.mark.slow
 def test_an_agent_gets_the_largest_shift_first(three_in_turn: MemoryCluster) -> None:
     with in_process(store="ganger.db") as agent:
-        answer = agent.ask("whatif", name="pod/b", at="2026-01-01T00:02:00Z", add_nodes=1, like="n1")
-    assert "it starts 58m earlier" in answer["about"]
-    with in_process(store="ganger.db") as agent:
+        named = agent.ask("whatif", name="pod/b", at="2026-01-01T00:02:00Z", add_nodes=1, like="n1")
         answer = agent.ask("whatif", at="1", add_nodes=2, like="n1")
+    assert "it starts 58m earlier" in named["about"]
     assert [job["startShiftUs"] // SECOND for job in answer["affected"]] == [-98 * 60, -59 * 60]
+
+
+def test_a_configuration_among_the_manifests_gets_a_hint(
+    three_in_turn: MemoryCluster, ganger: Ganger
+) -> None:
+    assert "whatif --config FILE" in ganger("whatif", "-f", _write_configuration()).err
