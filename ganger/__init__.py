@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from ganger.library.opening import read_events as read_events
     from ganger.replay.replay import ReplayResult as ReplayResult
     from ganger.report.totals import Report as Report
+    from ganger.reproduce.reproduce import Reproduction as Reproduction
     from ganger.whatif.whatif import WhatIf as WhatIf
     from ganger.why.answer.explanation import Explanation as Explanation
     from ganger.why.story.items import StoryPage as StoryPage
@@ -35,6 +36,7 @@ _MODULES = {
     "RejectionPage": "ganger.history.rejections",
     "ReplayResult": "ganger.replay.replay",
     "Report": "ganger.report.totals",
+    "Reproduction": "ganger.reproduce.reproduce",
     "State": "ganger.domain.state.state",
     "StoryPage": "ganger.why.story.items",
     "WhatIf": "ganger.whatif.whatif",

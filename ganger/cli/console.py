@@ -208,9 +208,9 @@ class ProgressBar:
         self._display = display
         self._task = None if display is None else display.add_task(title, total=None)
 
-    def __call__(self, done: int, total: int | None = None) -> None:
+    def __call__(self, done: int, total: int | None = None, *, title: str | None = None) -> None:
         if self._display is not None and self._task is not None:
-            self._display.update(self._task, completed=done, total=total)
+            self._display.update(self._task, completed=done, total=total, description=title)
 
 
 @contextmanager

@@ -51,6 +51,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
         "plan": "Simulate past jobs with other nodes, other queues or another policy.",
         "ui": "Open the web page of a store, or of a saved or running cluster.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
+        "reproduce": "Print the fewest objects that still give the answer of `why` for a job.",
         "dump": "Save a running cluster in a file, to ask about it later or elsewhere.",
         "dump-command": "Print a kubectl command that saves the cluster, for a machine without ganger.",
     },
@@ -206,7 +207,8 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
             raise
         kind = type(error).__name__
         return _report_error_and_get_code(
-            f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)"
+            f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)."
+            f" If `why` fails for a job, `{program} reproduce JOB --redact` prints a small file to report"
         )
 
 

@@ -33,6 +33,7 @@ from ganger.library.arguments import (
 )
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
 from ganger.report.totals import GroupBy, Report, grouping_error_message
+from ganger.reproduce.reproduce import Reproduction
 from ganger.sources.api_server.opening import needs_kind_discovery
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.whatif.whatif import DEADLINE_S, WhatIf
@@ -215,6 +216,24 @@ class OpenedCluster:
                 changes = changes.with_server_dry_run(self._settings, applied)
             return questions.whatif(
                 WhatIfOptions(changes, to_moment_argument(at, "at"), _validated_duration_text(span), deadline)
+            )
+
+    def reproduce(
+        self,
+        name: str,
+        *,
+        namespace: str | None = None,
+        at: When | None = None,
+        redact: bool = False,
+        deadline: float | None = None,
+    ) -> Reproduction:
+        """Find the fewest objects that still give the answer of `why`. The result's `dump` is their List.
+
+        After `deadline` seconds, return the smallest List so far. With `redact`, `job` is the pseudonym.
+        """
+        with self._locked_backend_and_query(name, namespace) as (questions, target):
+            return questions.reproduce(
+                target, at=to_moment_argument(at, "at"), redact=redact, deadline=deadline
             )
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:

@@ -75,7 +75,7 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
 def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
     """Return the answer that `why -f` gives for a file with `dump`, or its failure."""
     try:
-        with _open_dump(dump, job.kind) as (cluster, not_understood):
+        with open_dump(dump, job.kind) as (cluster, not_understood):
             answer = answer_of(cluster, job)
     except GangerError as error:
         return Answer(failure=str(error))
@@ -91,7 +91,7 @@ def _answer_of_crash(error: Exception) -> Answer:
 
 
 @contextmanager
-def _open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[Cluster, set[str]]]:
+def open_dump(dump: Mapping[str, Any], asked_kind: str) -> Iterator[tuple[Cluster, set[str]]]:
     """Yield the cluster of a dump, and the subjects of the objects that were not understood."""
     with TemporaryDirectory(prefix="ganger-") as folder, ExitStack() as opened:
 

@@ -7,7 +7,6 @@ groups, and its conditions as verdicts.
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.state.objects import COMPOSITE, Group
 from ganger.domain.state.state import State
@@ -20,7 +19,7 @@ from ganger.domain.workloads.gang_systems.volcano import Volcano
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.trimming.verdicts import SCHEDULED
-from ganger.reproduce.kube_events import Verdicts
+from ganger.reproduce.kube_events import Verdicts, condition_of
 
 _READ_KINDS: Final = {
     Kai.system: KAI_POD_GROUP,
@@ -107,10 +106,4 @@ def _kai_terms(group: Group, topology: str) -> dict[str, Any]:
 
 
 def _true_condition(condition_type: str, verdict: VerdictObserved) -> dict[str, str]:
-    return {
-        "type": condition_type,
-        "status": "True",
-        "reason": verdict.reason,
-        "message": verdict.message,
-        "lastTransitionTime": rfc3339(verdict.since),
-    }
+    return condition_of(verdict) | {"type": condition_type, "status": "True"}

@@ -1,16 +1,16 @@
-"""Turns the stored Events and the verdicts of a log back into Kubernetes Events."""
+"""Turns the stored Events and the verdicts of a log back into Kubernetes Events and conditions."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any, TypeAlias
 
-from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
+from ganger.domain.kube.times import rfc3339, rfc3339_micro, strip_zero_micros
 from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, ROUTINE
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, EVENT, SCHEDULED
 from ganger.worker.cluster import Cluster
 
 Verdicts: TypeAlias = Mapping[str, VerdictObserved]
@@ -18,18 +18,36 @@ Verdicts: TypeAlias = Mapping[str, VerdictObserved]
 
 
 def newest_verdicts(cluster: Cluster, state: State) -> Mapping[str, Verdicts]:
-    """Return the verdicts on other systems' gangs, and on Pods that wait or are evicted, by subject."""
+    """Return the verdicts on groups, and on Pods that wait or are evicted, by subject."""
     uids = {pod.subject: pod.uid for pod in state.pods.values() if pod.node is None or pod.disruption}
     groups = (*state.groups.values(), *state.composites.values())
-    uids |= {group.subject: group.uid for group in groups if group.foreign}
+    uids |= {group.subject: group.uid for group in groups}
     newest: dict[str, dict[str, VerdictObserved]] = {}
     for subject, stored in cluster.log.events_with_their_subject(list(uids), until=state.position):
         if stored.type == VerdictObserved.__name__:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
             if (verdict.subject, verdict.uid) == (subject, uids[subject]):
-                newest.setdefault(subject, {})[verdict.condition] = verdict
+                _add_verdict(newest.setdefault(subject, {}), verdict)
     return newest
+
+
+def _add_verdict(verdicts: dict[str, VerdictObserved], verdict: VerdictObserved) -> None:
+    """Put `verdict` last. An older refusal in an Event goes: Events are read last, so it would seem newer."""
+    if EVENT in verdicts and verdicts[EVENT].status == "False":
+        del verdicts[EVENT]
+    verdicts.pop(verdict.condition, None)
+    verdicts[verdict.condition] = verdict
+
+
+def condition_of(verdict: VerdictObserved) -> dict[str, str]:
+    return {
+        "type": verdict.condition,
+        "status": verdict.status,
+        "reason": verdict.reason,
+        "message": verdict.message,
+        "lastTransitionTime": rfc3339(verdict.since),
+    }
 
 
 def events_of_verdicts(manifest: dict[str, Any], verdicts: Verdicts) -> Iterator[dict[str, Any]]:

@@ -28,7 +28,13 @@ from ganger.domain.workloads.read_kinds.published_policy import (
 )
 from ganger.domain.workloads.read_scope import scope_of
 from ganger.reproduce.foreign_gangs import restore_foreign_gang
-from ganger.reproduce.kube_events import Verdicts, events_of_verdicts, newest_verdicts, restore_event
+from ganger.reproduce.kube_events import (
+    Verdicts,
+    condition_of,
+    events_of_verdicts,
+    newest_verdicts,
+    restore_event,
+)
 from ganger.sources.reading.dump_writer import trim_for_dump
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 from ganger.worker.cluster import Cluster
@@ -82,9 +88,13 @@ def _identity_of(manifest: dict[str, Any]) -> tuple[str, ...]:
 def _read_only_objects(state: State) -> Iterator[dict[str, Any]]:
     """Yield jobs, queues and the like. Even with `--keep all`, a log has only their declared fields."""
     for kind, objects in state.read_objects.items():
-        if kind not in REPORT_KINDS:
-            for each in objects.values():
-                yield {field: value for field, value in each.manifest.items() if field != SUMMARY}
+        if kind in REPORT_KINDS:
+            continue
+        for each in objects.values():
+            manifest = each.manifest
+            manifest.pop(SUMMARY, None)
+            if "kind" in manifest:  # a redacted log has only the name of an object of a user's own kind
+                yield manifest
 
 
 def _policy_leases(state: State) -> Iterator[dict[str, Any]]:
@@ -117,6 +127,8 @@ def _restore_object(
         if "schedulingGroup" not in manifest["spec"]:
             restored["spec"].pop("schedulingGroup", None)
         _add_trouble_status(restored, stored_trouble_status(state, record) or {})
+    elif verdicts:
+        restored.setdefault("status", {})["conditions"] = [condition_of(each) for each in verdicts.values()]
     return restored
 
 

@@ -31,6 +31,10 @@ class NotReproducible(GangerError):
     """Objects alone do not give the job's answer, since its cause is in the log or the configuration."""
 
 
+class NothingToReproduce(GangerError):
+    """The job runs or has ended."""
+
+
 @dataclass(frozen=True)
 class Reproduction:
     """A List that gives `answer` for `job`. With `stopped_by`, a smaller one may exist."""
@@ -58,7 +62,7 @@ def reproduce(
     numbers of trials and of remaining objects. Raises NotReproducible, and the GangerErrors of `why`.
     """
     end = math.inf if deadline is None else time.monotonic() + deadline
-    wanted = answer_of(cluster, job, state.position, now)
+    wanted = answer_to_reproduce(cluster, state, now, job)
     dump = dump_of(cluster, state, now)
     search = _Search(dump, job, require_answer(dump, job, wanted), end, on_progress)
     stopped_by: Literal["deadline", "interrupt"] | None = None
@@ -71,6 +75,17 @@ def reproduce(
     smallest = dump | {"items": list(search.objects.values())}
     answer = require_answer(smallest, job, wanted)
     return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by)
+
+
+def answer_to_reproduce(cluster: Cluster, state: State, now: int, job: Ref) -> Answer:
+    """Return the answer of `job`. Raises NothingToReproduce if `why` finds no cause."""
+    answer = answer_of(cluster, job, state.position, now)
+    if answer == Answer():
+        raise NothingToReproduce(
+            f"{job.kind} {job.key} does not wait, so there is no cause to reproduce:"
+            " in a log, choose a moment at which it waited with --at"
+        )
+    return answer
 
 
 def require_answer(dump: dict[str, Any], job: Ref, wanted: Answer) -> Answer:

@@ -1,9 +1,11 @@
 """Questions to a cluster that is open in this process. Each imports only what it needs."""
 
 from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ganger.cli.console import progress_bar
 from ganger.cli.moments import parse_moment_option, parse_time_option
 from ganger.cli.named_objects import find_job_or_object, find_object, split_name_if_job_kind
 from ganger.cli.targets import NameQuery, PeriodQuery, split_name
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from ganger.history.log_pages import LogPage
     from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
     from ganger.report.totals import GroupBy, Report
+    from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.whatif import WhatIf
     from ganger.why.answer.explanation import Explanation
     from ganger.why.quota.listing import QuotaListing
@@ -49,6 +52,29 @@ class LocalQuestions:
         if isinstance(asked, Ref):
             return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
         return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False
+
+    def reproduce(
+        self, target: NameQuery, *, at: str | None, redact: bool, deadline: float | None
+    ) -> "Reproduction":
+        """Return the fewest objects that give the answer for `target`. Shows progress on a terminal."""
+        from ganger.reproduce.redacting import open_redacted
+        from ganger.reproduce.reproduce import reproduce
+
+        cluster = self.cluster
+        position, now = parse_moment_option(cluster, at) or (cluster.position, cluster.clock.now())
+        asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
+        job = asked if isinstance(asked, Ref) else Ref.parse(f"{asked[0].name}/{asked[1]}")
+        state = cluster.state_at(position)
+        with ExitStack() as opened:
+            if redact:
+                cluster, job = opened.enter_context(open_redacted(cluster, state, now, job))
+                state = cluster.state
+            bar = opened.enter_context(progress_bar("reducing"))
+
+            def show_progress(trials: int, objects: int) -> None:
+                bar(trials, title=f"reducing: {objects} objects left; trials")
+
+            return reproduce(cluster, state, now, job, deadline=deadline, on_progress=show_progress)
 
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""

@@ -8,7 +8,7 @@ moment before the log begins.
 
 import itertools
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import BinaryIO
 
@@ -84,26 +84,7 @@ def redact_log(
     if after <= saved.position:
         after, carried = saved.position, [stored.position for stored in log.retained_old_events()]
     last = log.head().position if until is None else until
-    collector = PieceCollector()
-    numeric: dict[str, None] = {}
-    selected: set[str] = set()
-    for_gpus: set[str] = set()
-    collecting = ReadRedactor(collector, numeric)
-    if saved.observed is not None:
-        collecting.redact_payload(saved.observed)
-    for payload in payloads_missing_from_record(saved):
-        collecting.redact_payload(payload)
-    for stored in itertools.chain(log.retained_old_events(), log.read(saved.position, last)):
-        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
-            raise _custom_plugins_error(payload, stored.position)
-        collecting.redact_payload(payload)
-        collector.pseudonymize(decode_line(stored.line).actor)
-        numeric.update(numerically_compared_keys(payload))
-        selected.update(words_in_device_selectors(payload))
-        for_gpus.update(gpu_device_class_names(payload))
-    codes = assign_pseudonyms(codes, collector.pieces)
-    redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
+    redactor, codes = build_redactor(_payloads_with_actors(log, saved, last), codes)
     writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
     with spool() as rows:
         for row in writing.redacted_event_lines(progress):
@@ -113,6 +94,39 @@ def redact_log(
         rows.seek(0)
         out.writelines(rows)
     return writing.head, dict(codes)
+
+
+def build_redactor(
+    payloads: Iterable[tuple[Payload, str]],
+    codes: Mapping[str, str],
+    rules: type[ReadRedactor] = ReadRedactor,
+) -> tuple[Redactor, dict[str, str]]:
+    """Return a redactor for `payloads`, each with a further name such as its actor, and all codes."""
+    collector = PieceCollector()
+    numeric: dict[str, None] = {}
+    selected: set[str] = set()
+    for_gpus: set[str] = set()
+    collecting = rules(collector, numeric)
+    for payload, name in payloads:
+        collecting.redact_payload(payload)
+        collector.pseudonymize(name)
+        numeric.update(numerically_compared_keys(payload))
+        selected.update(words_in_device_selectors(payload))
+        for_gpus.update(gpu_device_class_names(payload))
+    extended = assign_pseudonyms(codes, collector.pieces)
+    return rules(Pseudonyms(extended), numeric, selected, for_gpus), extended
+
+
+def _payloads_with_actors(log: EventLog, saved: State, last: int) -> Iterator[tuple[Payload, str]]:
+    if saved.observed is not None:
+        yield saved.observed, ""
+    for payload in payloads_missing_from_record(saved):
+        yield payload, ""
+    for stored in itertools.chain(log.retained_old_events(), log.read(saved.position, last)):
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
+        if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
+            raise _custom_plugins_error(payload, stored.position)
+        yield payload, decode_line(stored.line).actor
 
 
 def _custom_plugins_error(config: SchedulerConfigured, position: int) -> CannotRedact:

@@ -1,0 +1,100 @@
+"""`ganger reproduce`."""
+
+import signal
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import click
+
+from ganger.cli import options
+from ganger.cli.console import format_kind_counts, print_json_or_yaml, print_note
+from ganger.cli.errors import CannotDo
+from ganger.cli.moments import parse_moment_option
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.backends import open_for_reading
+from ganger.cli.source.flags import hint_command
+from ganger.cli.stop_signals import EXIT_CODE_BY_SIGNAL
+from ganger.cli.targets import NameQuery, scope_cluster_read_to_target
+from ganger.domain.kube.wording import count_noun
+
+if TYPE_CHECKING:
+    from ganger.reproduce.reproduce import Reproduction
+
+_EXPORT_FILE = "incident.jsonl.zst"
+
+
+@click.command()
+@click.argument("words", metavar="[KIND/]NAME", nargs=-1, required=True, type=options.KindParam())
+@options.namespace_option
+@click.option("--redact", is_flag=True, help="Replace names, labels and images by pseudonyms.")
+@click.option(
+    "--deadline",
+    type=options.SecondsParam(),
+    help="Time to search. Then print the smallest List so far, as on Ctrl-C. Default: no limit.",
+)
+@options.output_option("json", "yaml")
+@options.at_option
+@click.option("--server", hidden=True)
+@options.cluster_source_options("-f")
+@pass_settings
+def command(
+    settings: Settings,
+    words: tuple[str, ...],
+    namespace: str,
+    redact: bool,
+    deadline: float | None,
+    output: str | None,
+    at: str | None,
+    server: str | None,
+) -> int:
+    """Print the fewest objects that still give the answer of `why` for a job.
+
+    The result is a List in YAML, which `why -f` reads. It gives the same outlook, cause and shortage, or the
+    same crash. Like a dump, it has no Secret, `env` or command line. Exit code 2: the job has started, or
+    objects cannot hold its cause.
+    """
+    from ganger.cli.source.local_questions import LocalQuestions
+    from ganger.reproduce.reproduce import NotReproducible
+
+    if server is not None:
+        export = hint_command(f"log export {_EXPORT_FILE}")
+        raise CannotDo(f"a server does not reproduce: run `{export}`, and then give -f {_EXPORT_FILE}")
+    if settings.observed is not None:
+        words, observed = scope_cluster_read_to_target(words, settings.observed)
+        settings = replace(settings, observed=observed)
+    target = NameQuery(words, namespace, options.is_option_given("namespace"))
+    with open_for_reading(settings) as cluster:
+        try:
+            reproduction = LocalQuestions(cluster).reproduce(target, at=at, redact=redact, deadline=deadline)
+        except NotReproducible as error:
+            moment = parse_moment_option(cluster, at)
+            position = cluster.position if moment is None else moment.position
+            raise CannotDo(f"{error}. {_export_hint(settings, position, redact=redact)}") from error
+    print_json_or_yaml(reproduction.dump, output or "yaml")
+    _print_summary(reproduction)
+    return EXIT_CODE_BY_SIGNAL[signal.SIGINT] if reproduction.stopped_by == "interrupt" else 0
+
+
+def _export_hint(settings: Settings, position: int, *, redact: bool) -> str:
+    """Return a sentence with the command that saves the whole cause."""
+    if settings.reads_running_cluster:
+        return f"Save all objects with `{hint_command('dump -o cluster.json')}`"
+    if settings.observed is not None and len(settings.observed.files) > 1:
+        return "Share the files themselves, or import them, and run `ganger log export`"
+    export = f"log export --until {position} {_EXPORT_FILE}"
+    if redact:
+        export += " --redact"
+    return f"The log has the cause: `{hint_command(export)}`"
+
+
+def _print_summary(reproduction: "Reproduction") -> None:
+    kinds = Counter(each["kind"] for each in reproduction.dump["items"])
+    before = count_noun(reproduction.objects_before, "object")
+    print_note(f"kept {kinds.total()} of {before}: {format_kind_counts(kinds)}")
+    if reproduction.stopped_by is not None:
+        cause = "the deadline has passed" if reproduction.stopped_by == "deadline" else "interrupted"
+        print_note(f"{cause}: this is the smallest List so far; reproduce from it to go on")
+    job = reproduction.job
+    question = f"ganger why {job.kind.lower()}/{job.name} -n {job.namespace} -f FILE"
+    print_note(f"`{question}` gives the same answer: {reproduction.answer}")
