@@ -208,7 +208,7 @@ def _check_path_exists(path: Path | None, *, create: bool) -> None:
     if not create:
         raise StoreMissing(
             f"store {path} does not exist: check the path, or create it with `ganger apply`; "
-            "for your own cluster, use --context NAME or --from FILE"
+            "for your own cluster, use --context NAME; to read a file, use -f FILE (whatif: --from FILE)"
         )
     if not path.parent.exists():
         raise StoreMissing(f"folder {path.parent} does not exist: create it first")

@@ -100,7 +100,7 @@ def test_a_dry_run_sets_nothing(memory_cluster: MemoryCluster, ganger: Ganger) -
 def test_config_set_creates_a_missing_store_but_config_show_does_not(ganger: Ganger) -> None:
     assert ganger.error("config") == (
         "error: store ganger.db does not exist: check the path, or create it with `ganger apply`; "
-        "for your own cluster, use --context NAME or --from FILE"
+        "for your own cluster, use --context NAME; to read a file, use -f FILE (whatif: --from FILE)"
     )
     assert ganger("config", "set", "-f", "-", stdin=PACKED).code == 0
     assert "podMaxBackoffSeconds: 60\n" in ganger.out("config")

@@ -219,7 +219,7 @@ def test_get_and_describe_reject_unknown_objects_and_bad_arguments(
 def test_get_fails_on_a_missing_store_and_does_not_create_it(ganger: Ganger, folder: Any) -> None:
     assert ganger.error("get", "pods") == (
         "error: store ganger.db does not exist: check the path, or create it with `ganger apply`; "
-        "for your own cluster, use --context NAME or --from FILE"
+        "for your own cluster, use --context NAME; to read a file, use -f FILE (whatif: --from FILE)"
     )
     assert not list(folder.iterdir())
 

@@ -129,6 +129,13 @@ def test_a_log_in_the_wrong_place_gets_hints_that_read_it(ganger: Ganger, comman
     assert [ganger(*hint).code for hint in hints] == [0, 0, 0]
 
 
+def test_plan_takes_only_a_log_from_standard_input(ganger: Ganger) -> None:
+    plan = ("plan", "--workers", "1", "--policy", "kube-scheduler", "-")
+    assert "2h59m" in ganger(*plan, stdin=Path("log.jsonl").read_text()).out
+    nodes = ganger.out("get", "nodes", "-o", "json", "-f", "my.db")
+    assert "standard input must be a log" in ganger(*plan, stdin=nodes).err
+
+
 def test_verify_tells_a_damaged_log_from_another_file(ganger: Ganger) -> None:
     log = Path("log.jsonl").read_text()
     for damaged in (log.replace("second", "secomd", 1), log[:-50]):

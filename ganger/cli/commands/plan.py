@@ -375,6 +375,7 @@ def _read_jobs_nodes_and_config(
     from ganger.plan.file_load import read_load_from_file
     from ganger.plan.recorded_load import read_load_from_store, scheduler_config_of_store
     from ganger.store.errors import StoreMissing
+    from ganger.worker.listed_cluster import ListedCluster
 
     trace = settings.file
     if trace is not None and trace != options.STDIO_PATH:
@@ -395,6 +396,8 @@ def _read_jobs_nodes_and_config(
         except StoreMissing:
             ways = "name a TRACE, a --context, or the --store of `ganger record` or `ganger schedule`"
             raise CannotDo(f"there is no store to plan with: {ways}") from None
+        if isinstance(cluster, ListedCluster):
+            raise CannotDo("standard input must be a log: give a saved cluster as a file")
         first, last = (
             parse_moment_option(cluster, since, "--since", may_precede=True),
             parse_moment_option(cluster, until, "--until"),

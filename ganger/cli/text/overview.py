@@ -5,7 +5,6 @@ from typing import Final
 from rich.text import Text
 
 from ganger.cli.console import COLUMN_GAP, PIPE, Screen
-from ganger.cli.source.flags import add_source_to_hints
 from ganger.cli.text.lines import TextLines, truncate_line
 from ganger.cli.text.tables import add_listing_table
 from ganger.domain.findings.codes import Code
@@ -48,7 +47,7 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
     if jobs.guessed_shares_note:
         page.add_blank_line()
-        page.add_line(add_source_to_hints(jobs.guessed_shares_note))
+        page.add_line(jobs.guessed_shares_note)
     return page.text()
 
 
