@@ -18,6 +18,7 @@ END = "2025-12-31T01:10:00Z"
 QUESTIONS = {
     "why": "podgroup/second --at 2025-12-30T23:00:00Z -f",
     "report": f"--since 1 --until {END} -f",
+    "reproduce": "podgroup/second --at 2025-12-30T23:00:00Z -f",
     "quota": "-f",
     "queue": "--at 2025-12-30T23:00:00Z -f",
     "whatif": "--cordon n1 --at 2025-12-30T23:00:00Z --from",
