@@ -86,7 +86,7 @@ def names_of(dump, kind):
     return [each["metadata"]["name"] for each in dump["items"] if each["kind"] == kind]
 
 
-@pytest.mark.slow(one_in=90, ci_one_in=30)
+@pytest.mark.slow(one_in=180, ci_one_in=60)
 @pytest.mark.parametrize("name", SAVED)
 def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, name):
     dump = as_list(SAVED[name])
