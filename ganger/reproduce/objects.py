@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
-from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, NODE, WORKLOAD
+from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, WORKLOAD
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.objects import Group, Pod
@@ -43,7 +43,8 @@ from ganger.worker.object_views import Record, as_api_object, records_of
 
 def dump_of(cluster: Cluster, state: State, now: int) -> dict[str, Any]:
     """Return the List that `ganger dump` would have written for `state` at the time `now`."""
-    header = msgspec.json.decode(msgspec.json.encode(_header_of(state, now)))
+    fields = msgspec.json.decode(msgspec.json.encode(_header_of(state, now)))
+    header = {name: value for name, value in fields.items() if value not in (None, "", 0, [])}
     return {"apiVersion": "v1", "kind": "List", DUMP_FIELD: header, "items": _objects_of(cluster, state)}
 
 
@@ -51,7 +52,8 @@ def _header_of(state: State, now: int) -> DumpMetadata:
     time = strip_zero_micros(rfc3339_micro(now))
     observed = state.observed
     if observed is None:  # a simulated cluster has no objects but those in its log
-        return DumpMetadata(time=time, listed=tuple(AskedKind(kind.name) for kind in (NODE, *CLAIM_KINDS)))
+        needed = CLAIM_KINDS if state.has_claims(state.pods.values()) else (DEVICE_CLASS,)
+        return DumpMetadata(time=time, listed=tuple(AskedKind(kind.name) for kind in (NODE, *needed)))
     return DumpMetadata(
         time=time,
         cluster=observed.cluster,

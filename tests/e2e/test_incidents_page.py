@@ -38,7 +38,10 @@ def test_the_commands_succeed_and_the_regression_test_of_the_page_passes(tmp_pat
     (example,) = python_blocks(PAGE)
     (tmp_path / "test_incident.py").write_text(example)
     commands = re.findall(r"^    \$ (.*)", PAGE.read_text(), re.MULTILINE)
+    commands = [
+        f"{each} || test $? = 1" if re.match("ganger (why|whatif) ", each) else each for each in commands
+    ]
     done = run("\n".join([*commands, f"'{sys.executable}' -m pytest -q test_incident.py"]), tmp_path)
-    assert "1 passed" in done.stdout, done.stdout
-    whole, imported, exported, replayed = re.findall(r"\b[0-9a-f]{64}\b", done.stdout)
-    assert (whole, exported) == (imported, replayed)
+    assert "2 passed" in done.stdout, done.stdout
+    imported, exported, replayed = re.findall(r"\b[0-9a-f]{64}\b", done.stdout)
+    assert imported != exported == replayed

@@ -35,7 +35,7 @@ _EXPORT_FILE = "incident.jsonl.zst"
 )
 @options.output_option("json", "yaml")
 @options.at_option
-@click.option("--server", hidden=True)
+@click.option("--server", metavar="URL", help="Only print how to export the log of this server, for -f.")
 @options.cluster_source_options("-f")
 @pass_settings
 def command(
@@ -72,6 +72,8 @@ def command(
             position = cluster.position if moment is None else moment.position
             raise CannotDo(f"{error}. {_export_hint(settings, position, redact=redact)}") from error
     print_json_or_yaml(reproduction.dump, output or "yaml")
+    if redact:
+        print_note(f"with pseudonyms, the job is {reproduction.job.kind} {reproduction.job.key}")
     _print_summary(reproduction)
     return EXIT_CODE_BY_SIGNAL[signal.SIGINT] if reproduction.stopped_by == "interrupt" else 0
 

@@ -1,0 +1,94 @@
+"""`ganger reproduce` as a user runs it. Each command that it suggests is run, too."""
+
+import json
+import re
+import shlex
+from pathlib import Path
+
+import pytest
+
+from ganger import open as open_cluster
+from ganger.cli.console import ProgressBar
+from support.commands.cli_world import Ganger
+from support.paths import REPO
+from support.running.observed import FOREIGN
+
+LOG = str(REPO / "examples/incidents/too-few-gpus.jsonl")
+LLAMA = ("podgroup/llama-pretrain", "-n", "research", "-f", LOG)
+
+
+@pytest.fixture
+def ganger(capsys, monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    return Ganger(capsys, monkeypatch)
+
+
+def suggested_words(result):
+    return shlex.split(re.findall(r"`ganger ([^`]*)`", result.err)[-1])
+
+
+def cause_of(ganger, *why):
+    answer = json.loads(ganger(*why, "-o", "json", "--deadline", "0").out)
+    main = answer["findings"][0]
+    return answer["outlook"], main["code"], main.get("shortage", {}).get("needed")
+
+
+def reproduced_cause(ganger, result):
+    Path("FILE").write_text(result.out)
+    return cause_of(ganger, *suggested_words(result))
+
+
+@pytest.mark.slow
+def test_python_and_the_command_give_the_list_of_that_moment(ganger):
+    result = ganger("reproduce", *LLAMA, "--at", "33", "-o", "json")
+    with open_cluster(LOG) as cluster:
+        dump = cluster.reproduce("llama-pretrain", at=33).dump
+    assert (result.code, json.loads(result.out)) == (0, dump)
+    assert dump["ganger"]["time"] == "2026-03-02T10:12:00Z"
+    assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *LLAMA, "--at", "33")
+
+
+@pytest.mark.parametrize(
+    "name", ["kai/gang-lacks-gpus", "kueue/not-admitted-quota", "volcano/gang-fragmented"]
+)
+def test_a_redacted_list_has_the_cause_and_no_name(ganger, name):
+    source = ("-f", str(FOREIGN / f"{name}.jsonl"))
+    job = json.loads(ganger("why", "-A", *source, "-o", "json").out)["items"][0]["job"]
+    asked = (f"{job['kind']}/{job['namespace']}/{job['name']}", *source)
+    result = ganger("reproduce", *asked, "--redact", "--deadline", "0")
+    assert result.code == 0, result.err
+    assert "the deadline has passed" in result.err
+    assert not re.search(rf"\b({job['namespace']}|{job['name']}|n1)\b", result.out)
+    assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *asked)
+
+
+def test_ctrl_c_prints_the_smallest_list_so_far(ganger, monkeypatch):
+    def interrupt(bar, done, total=None, *, title=None):
+        if title and done == 3:
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(ProgressBar, "__call__", interrupt)
+    result = ganger("reproduce", *LLAMA)
+    assert result.code == 130
+    assert "interrupted: this is the smallest List so far" in result.err
+    assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *LLAMA)
+
+
+@pytest.mark.parametrize("source", [("-f", LOG), ("--store", "my lab.db", "--cluster", "lab")])
+def test_a_cause_that_only_the_log_has_gets_an_export_that_has_it(ganger, source):
+    ganger("log", "import", LOG, "--store", "my lab.db", "--cluster", "lab")
+    result = ganger("reproduce", "notebook-amara", "--at", "20", *source)
+    assert (result.code, result.out) == (2, "")
+    assert ganger(*suggested_words(result)).code == 0
+    assert cause_of(ganger, "why", "notebook-amara", "-f", "incident.jsonl.zst")[1] == "scheduling.inLine"
+
+
+def test_a_job_that_runs_has_nothing_to_reproduce(ganger):
+    result = ganger("reproduce", "notebook-mei", "-f", LOG)
+    assert (result.code, result.out) == (2, "")
+    assert "Pod research/notebook-mei does not wait" in result.err
+
+
+def test_a_server_gets_the_command_that_exports_its_log(ganger):
+    error = ganger.error("reproduce", "job/train", "--server", "https://ganger.example")
+    assert "`ganger log export incident.jsonl.zst --server https://ganger.example`" in error
