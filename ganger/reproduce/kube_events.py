@@ -96,7 +96,7 @@ def restore_event(stored: dict[str, Any]) -> dict[str, Any]:
         "reason": stored["reason"],
         "message": stored.get("message", ""),
         "reportingComponent": stored["by"],
-        "count": stored.get("count", 1),
         "firstTimestamp": strip_zero_micros(rfc3339_micro(stored["since"])),
-        "lastTimestamp": strip_zero_micros(rfc3339_micro(stored["last"])),
+        # A `lastTimestamp` could move the time of the dump forward.
+        "series": {"count": stored.get("count", 1), "lastObservedTime": rfc3339_micro(stored["last"])},
     }

@@ -53,7 +53,8 @@ def _header_of(state: State, now: int) -> DumpMetadata:
     observed = state.observed
     if observed is None:  # a simulated cluster has no objects but those in its log
         needed = CLAIM_KINDS if state.has_claims(state.pods.values()) else (DEVICE_CLASS,)
-        return DumpMetadata(time=time, listed=tuple(AskedKind(kind.name) for kind in (NODE, *needed)))
+        names = sorted(kind.name for kind in (NODE, *needed))
+        return DumpMetadata(time=time, listed=tuple(map(AskedKind, names)))
     return DumpMetadata(
         time=time,
         cluster=observed.cluster,

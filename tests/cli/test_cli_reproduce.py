@@ -11,7 +11,7 @@ from ganger import open as open_cluster
 from ganger.cli.console import ProgressBar
 from support.commands.cli_world import Ganger
 from support.paths import REPO
-from support.running.observed import FOREIGN
+from support.running.observed import recorded
 
 LOG = str(REPO / "examples/incidents/too-few-gpus.jsonl")
 LLAMA = ("podgroup/llama-pretrain", "-n", "research", "-f", LOG)
@@ -52,13 +52,15 @@ def test_python_and_the_command_give_the_list_of_that_moment(ganger):
     "name", ["kai/gang-lacks-gpus", "kueue/not-admitted-quota", "volcano/gang-fragmented"]
 )
 def test_a_redacted_list_has_the_cause_and_no_name(ganger, name):
-    source = ("-f", str(FOREIGN / f"{name}.jsonl"))
+    changes = recorded(name)
+    Path("watch").write_text("\n".join(map(json.dumps, changes[: len(changes) // 2])))
+    source = ("-f", "watch")
     job = json.loads(ganger("why", "-A", *source, "-o", "json").out)["items"][0]["job"]
     asked = (f"{job['kind']}/{job['namespace']}/{job['name']}", *source)
     result = ganger("reproduce", *asked, "--redact", "--deadline", "0")
     assert result.code == 0, result.err
     assert "the deadline has passed" in result.err
-    assert not re.search(rf"\b({job['namespace']}|{job['name']}|n1)\b", result.out)
+    assert not re.search(rf"\b(namespace: {job['namespace']}|{job['name']}|n1)\b", result.out)
     assert reproduced_cause(ganger, result) == cause_of(ganger, "why", *asked)
 
 

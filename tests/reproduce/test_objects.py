@@ -16,10 +16,10 @@ from support.commands.cli_world import MemoryCluster
 from support.objects.build import node, pod
 from support.objects.saved import saved_clusters
 from support.paths import REPO
-from support.running.observed import FOREIGN, as_listed, recorded
+from support.running.observed import as_listed, recorded
 
 SAVED = dict(saved_clusters())
-LOGS = sorted([*FOREIGN.glob("*/*.jsonl*"), *REPO.glob("examples/incidents/*.jsonl")])
+LOGS = sorted(REPO.glob("examples/incidents/*.jsonl"))
 
 
 def causes_and_dump(path):
@@ -40,7 +40,8 @@ def assert_round_trip(path, folder, output):
     (folder / "again").write_text(format_json_or_yaml(dump, output))
     causes_again, dump_again = causes_and_dump(folder / "again")
     assert causes_again == causes
-    assert dump_again["ganger"].items() >= dump["ganger"].items()
+    assert dump_again["ganger"] == {"scope": {}} | dump["ganger"]
+    return causes
 
 
 @pytest.mark.slow(one_in=25, ci_one_in=10)
@@ -53,7 +54,22 @@ def test_the_objects_of_a_saved_cluster_give_its_causes(name, tmp_path):
 @pytest.mark.slow(one_in=6, ci_one_in=2)
 @pytest.mark.parametrize("path", LOGS, ids=lambda path: f"{path.parent.name}/{path.name}")
 def test_the_objects_at_the_end_of_a_log_give_its_causes(path, tmp_path):
-    assert_round_trip(path, tmp_path, "yaml")
+    assert assert_round_trip(path, tmp_path, "yaml")
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "coscheduling/gang-lacks-gpus",
+        "kai/gang-lacks-gpus",
+        "kueue/not-admitted-quota",
+        "volcano/gang-lacks-gpus",
+    ],
+)
+def test_the_objects_in_the_middle_of_a_recording_give_its_causes(name, tmp_path):
+    changes = recorded(name)
+    (tmp_path / "watch").write_text("\n".join(map(json.dumps, changes[: len(changes) // 2])))
+    assert assert_round_trip(tmp_path / "watch", tmp_path, "yaml")
 
 
 def with_secrets(value):
