@@ -45,9 +45,10 @@ def command() -> None:
 def head(settings: Settings) -> None:
     """Print the position and hash of the newest event, of the store or of the exported log LOG."""
     from ganger.cli.open_cluster import open_log
-    from ganger.replay.replay import ArchivedLog
 
     if settings.file is not None:
+        from ganger.replay.replay import ArchivedLog  # slow to import
+
         with rereadable_path(settings.file) as path:
             newest = ArchivedLog(path).head()
     else:
