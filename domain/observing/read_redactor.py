@@ -9,20 +9,31 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import EVENT
+from ganger.domain.kube.kinds import EVENT, POD
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, VerdictObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+from ganger.domain.workloads.controllers.scale_up import autoscaler_marks
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_scheduler
+from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, SCHEDULING_KINDS_BY_NAME
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, stored_event_key
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
+from ganger.domain.workloads.read_kinds.published_policy import (
+    LEASE,
+    LEASE_NAMESPACE,
+    POLICY,
+    PublishedPolicy,
+    parse_published_policy,
+)
 from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
     MIN_PARALLELISM,
@@ -47,6 +58,7 @@ _KINDS: Final = frozenset(
 )
 _KEYS_WITH_PUBLIC_VALUES: Final = frozenset(
     {
+        GANG_MINIMUM,
         MIN_PARALLELISM,
         "pod-security.kubernetes.io/enforce",
         "pod-security.kubernetes.io/enforce-version",
@@ -55,6 +67,8 @@ _KEYS_WITH_PUBLIC_VALUES: Final = frozenset(
 )
 _PUBLIC_KEYS: Final = _KEYS_WITH_PUBLIC_VALUES | {
     *TOPOLOGY_ANNOTATIONS,
+    GANG_NAME,
+    POLICY,
     KAI_PREFERRED,
     KAI_TOPOLOGY_NAME,
     ADMISSION_GATES,
@@ -70,9 +84,13 @@ _PUBLIC_KEYS: Final = _KEYS_WITH_PUBLIC_VALUES | {
 
 _TOKEN: Final = re.compile(r'"([^"]*)"|[^\s,;:=()\[\]{}"\'<>\\]+(?<!\.)')
 _PARTS: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[^./-]")
-_FIGURE: Final = re.compile(r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+")
+_FIGURE: Final = re.compile(
+    r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+|\d{1,5}/\d{1,5}"
+)
 _RESOURCE: Final = re.compile(r"(?:requests\.|limits\.|count/|OutOf)\S+|\S+/gpu")
 _POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
+_SCHEDULER_MESSAGE: Final = re.compile(r"\d+/\d+ nodes are available: | to appear in scheduling queue")
+"""The forms of kube-scheduler's verdicts. Any other verdict is free text, and is removed as a whole."""
 _REASON: Final = re.compile(r"[A-Z][A-Za-z]*")
 _VERSION: Final = re.compile(r"v\d+(?:(?:alpha|beta)\d+)?")
 _STORAGE_CLASS_INFIX: Final = ".storageclass.storage.k8s.io/"
@@ -82,6 +100,12 @@ _DEFAULT_ACCOUNT: Final = "default"
 
 class ReadRedactor(Redactor):
     """A Redactor for jobs, queues, Events and Pod statuses that preserves what diagnosis needs."""
+
+    def redact_payload(self, payload: Payload) -> Payload:
+        redacted = super().redact_payload(payload)
+        if isinstance(payload, VerdictObserved) and _SCHEDULER_MESSAGE.search(payload.message):
+            return replace(redacted, message=self._redact_message(payload.message))
+        return redacted
 
     def _redact_read_object(self, payload: ObjectObserved | ObjectGone) -> dict[str, Any]:
         declared = _BY_NAME.get(payload.kind)
@@ -99,6 +123,8 @@ class ReadRedactor(Redactor):
         if "kind" in manifest:
             version = self._api_version_if_well_known(manifest.get("apiVersion")) or declared.kind.api_version
             redacted |= {"apiVersion": version, "kind": declared.kind.name}
+        if declared is LEASE:
+            redacted["metadata"]["namespace"] = key.partition("/")[0]
         if declared is KUBE_EVENT:
             redacted["by"] = self._redact_message(manifest["by"])
             redacted["about"]["kind"] = self._redact_kind(manifest["about"]["kind"])
@@ -108,6 +134,18 @@ class ReadRedactor(Redactor):
         )
         return {"about": about, "key": key, "object": msgspec.Raw(canonical_json(redacted))}
 
+    def _marks_of(self, manifest: Mapping[str, Any]) -> list[str]:
+        metadata = manifest["metadata"]
+        signs = list(metadata.get("labels") or ())
+        if manifest["kind"] == POD.name:
+            signs = [metadata["name"], *(key for key in signs if key.startswith("("))]
+        else:
+            signs += (each.get("key", "") for each in (manifest.get("spec") or {}).get("taints") or ())
+        return [*super()._marks_of(manifest), *autoscaler_marks(signs)]
+
+    def _redact_scheduler_name(self, name: str) -> str:
+        return name if adapter_for_scheduler(name) else super()._redact_scheduler_name(name)
+
     def redact_label_key(self, key: str) -> str:
         return key if key in _PUBLIC_KEYS else super().redact_label_key(key)
 
@@ -115,6 +153,8 @@ class ReadRedactor(Redactor):
         namespace, _, name = key.partition("/")
         if kind == "ServiceAccount" and name == _DEFAULT_ACCOUNT:
             return f"{self.name(namespace)}/{name}"
+        if kind == LEASE.kind.name and namespace == LEASE_NAMESPACE:
+            return f"{namespace}/{self._redact_scheduler_name(name)}"
         uid, _, slot = name.rpartition(".")
         if kind == KUBE_EVENT.name and slot.isdecimal() and len(slot) == 1:
             return stored_event_key(self.name(namespace), self.name(uid.replace("_", "/")), int(slot))
@@ -123,12 +163,25 @@ class ReadRedactor(Redactor):
     def _redact_label_value(self, key: str, value: Any) -> Any:
         if key in (*TOPOLOGY_ANNOTATIONS, KAI_PREFERRED) and isinstance(value, str):
             return self.redact_label_key(value)
+        if key == POLICY and isinstance(value, str):
+            return self._redact_published_policy(value)
         if key == REPLACED_SLICE and isinstance(value, str):
             return self._redact_object_key("Workload", value)
         is_common = key in _KEYS_WITH_PUBLIC_VALUES and isinstance(value, str) and _is_kubernetes_word(value)
         return value if is_common else super()._redact_label_value(key, value)
 
+    def _redact_published_policy(self, text: str) -> str:
+        """Return the valid settings on a scheduler's Lease, with a pseudonym for its holder."""
+        found = parse_published_policy(text)
+        if found is None or (found.is_gpu and found.gpu_settings is None):
+            return ""
+        if not found.is_gpu:
+            found = PublishedPolicy(found.policy, found.holder, found.default_profiles)
+        return msgspec.json.encode(replace(found, holder=self.name(found.holder))).decode()
+
     def _redact_field(self, field: str, value: Any) -> Any:
+        if field == "notJudged":
+            return [each if each == MINIMUM_OF_TASKS else self.name(each) for each in value]
         redacted = super()._redact_field(field, value)
         if field == "ownerReferences":
             for owner, hidden in zip(value, redacted, strict=True):

@@ -6,7 +6,7 @@ MESSAGE_WORDS: Final = frozenset(
     """
     a above access accommodate account action active add adding address admission admit admitted affinity
     affinity/selector after again all allocatable allocate allowed alone already an and annotation another
-    anti-affinity any api application are as assign assigned at attach attached attaching attempt auth
+    anti-affinity any api appear application are as assign assigned at attach attached attaching attempt auth
     authorization authorized available back-off backed backoff base baseline basic be because been before
     being below between bind binding blocked boost both bound but by call called calling can canceled
     cancelling cannot capabilities capacity change check checks chief child claim claims class cluster
@@ -26,7 +26,7 @@ MESSAGE_WORDS: Final = frozenset(
     is it its job job-controller jobs karpenter key killed kube-scheduler kubelet kubernetes label latest
     launch launched launcher least less limit limited limitrange limits limits.cpu limits.memory
     limits.nvidia.com liveness local looking lost low lower manifest many marking master match matching max
-    maximum may member members memory minimum missing mode more most mount mounted mounts multi must name
+    maximum may member members memory min minimum missing mode more most mount mounted mounts multi must name
     namespace namespaces needed needs network new newly no node node-pool nodeclaim nodeclaims nodepool
     nodepools nodes nominated non-default non-empty non-existent none not nothing number nvidia.com occurred
     of offering offerings on once one ongoing only oom optimistic or other out over overhead overused own

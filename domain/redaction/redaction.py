@@ -19,7 +19,7 @@ from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
 from ganger.domain.gpus.fractions import RESERVES_CARD, has_kai_reservation_marks
 from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
 from ganger.domain.kube.gpu_names import HAMI_SCHEDULER
-from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
+from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, NODE, POD
 from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
@@ -278,10 +278,13 @@ class Redactor:
     def redact_scope(self, scope: ev.ReadScope) -> ev.ReadScope:
         return msgspec.structs.replace(
             scope,
-            forbidden=tuple(map(self._redact_kind, scope.forbidden)),
-            incomplete=tuple(map(self._redact_kind, scope.incomplete)),
+            forbidden=tuple(map(self._redact_resource, scope.forbidden)),
+            incomplete=tuple(map(self._redact_resource, scope.incomplete)),
             namespaces=tuple(map(self.name, scope.namespaces)),
         )
+
+    def _redact_resource(self, resource: str) -> str:
+        return self._redact_kind(resource) if _RESOURCE.fullmatch(resource) else REDACTED
 
     def _redact_kind(self, kind: str) -> str:
         """Return a kind or resource name unchanged. A subclass may override this to redact it."""
@@ -427,12 +430,17 @@ class Redactor:
         redacted = (self._device_redactor() if kind in _DEVICE_KIND_NAMES else self)._redact_fields(manifest)
         if kind is not None:
             redacted["metadata"]["name"] = self._redact_object_key(kind, manifest["metadata"]["name"])
-        if kind == POD.name and _is_gpu_reservation_pod(manifest["metadata"]):
-            redacted["metadata"]["labels"][RESERVES_CARD] = ""
+        if kind in (POD.name, NODE.name) and (marks := self._marks_of(manifest)):
+            labels = redacted["metadata"].get("labels") or {}
+            redacted["metadata"]["labels"] = labels | dict.fromkeys(marks, "")
         for field in ("apiVersion", "kind"):
             if field in manifest:
                 redacted[field] = manifest[field]
         return msgspec.Raw(canonical_json(redacted))
+
+    def _marks_of(self, manifest: Mapping[str, Any]) -> list[str]:
+        """Return label keys for the facts about a Pod or a Node that only its real names show."""
+        return [RESERVES_CARD] if _is_gpu_reservation_pod(manifest["metadata"]) else []
 
     def redact_label_key(self, key: str) -> str:
         return key if key in _WELL_KNOWN_KEYS or gpu_shares.is_gpu_label_key(key) else self.name(key)

@@ -9,6 +9,7 @@ from typing import Final
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, Kind
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.log.upcasters import stated_scope
+from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.state import State
 
 ASK_A_SERVER: Final = "ask your cluster's ganger server with --server URL"
@@ -120,6 +121,9 @@ def may_lack_crd(state: State, kind: Kind) -> bool:
     """Return True if ganger has read an API server, and has no sign that it serves this custom resource."""
     if "." not in kind.group or not _has_listed_from_server(state):
         return False
+    simulated = {each.name for each in (NODE, *CLAIM_KINDS)}
+    if is_snapshot_without_history(state) and simulated.issuperset(name for name, _ in state.listed):
+        return False  # the saved objects of a simulated cluster, which takes all kinds of jobs
     if is_listing_forbidden(state, kind) or state.read_objects.get(kind.qualified_name):
         return False
     is_listed = any(name == kind.qualified_name for name, _ in state.listed)
@@ -152,6 +156,12 @@ def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
         and is_snapshot_without_history(state)
         and len({pod.namespace for pod in state.pods.values()}) == 1
     )
+
+
+def is_redacted(state: State) -> bool:
+    """Return True if the names of the cluster are pseudonyms, as the name and the uid of a node show."""
+    node = next(iter(state.node_records.values()), None)
+    return node is not None and is_like_pseudonym(f"{node.key}/{node.uid}")
 
 
 def is_snapshot_without_history(state: State) -> bool:

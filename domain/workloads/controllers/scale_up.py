@@ -40,6 +40,12 @@ class AutoscalerOutlook(NamedTuple):
     has_pools: bool = False
 
 
+def autoscaler_marks(texts: Iterable[str]) -> list[str]:
+    """Return the label keys, such as `(karpenter)`, that replace the signs in `texts` in a redacted log."""
+    hints = "\n".join(texts)
+    return [f"({found[0]})" for sign in _SIGNS.values() if (found := re.search(sign, hints))]
+
+
 @once_per_state
 def autoscaler_of(state: State) -> str:
     """Return the name of the cluster's autoscaler, by its signs or its NodePools; empty if it shows none."""

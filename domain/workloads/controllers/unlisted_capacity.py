@@ -11,6 +11,7 @@ from ganger.domain.workloads.controllers.node_pools import ANY_NUMBER
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
+from ganger.domain.workloads.read_scope import is_redacted
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
@@ -53,11 +54,14 @@ def scheduler_resource_pairs(state: State) -> frozenset[tuple[str, str]]:
 def program_name_hints(state: State) -> frozenset[str]:
     """Collect strings that may reveal installed add-ons, such as an autoscaler or a GPU extender.
 
-    They are node label and taint keys, Pod and scheduler names, and the sources of Events.
+    They are node label and taint keys, Pod and scheduler names, and the sources of Events. In a redacted log,
+    a label stands for the name of an autoscaler's Pod.
     """
+    redacted_pods = state.bound_pods() if is_redacted(state) else ()
     nodes = map(state.nodes.facts, state.nodes.names())
     return frozenset().union(
         (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
         (word for pod in state.bound_pods() for word in (pod.name, pod.spec.scheduler)),
+        (key for pod in redacted_pods for key, _ in pod.labels if key.startswith("(")),
         (each["by"] or "" for each in manifests_of_kind(state, KUBE_EVENT)),
     )

@@ -77,12 +77,18 @@ def published_policy(state: State, scheduler: str) -> PublishedPolicy | None:
     if lease is None:
         return None
     text = (lease.manifest["metadata"].get("annotations") or {}).get(POLICY, "")
+    found = parse_published_policy(text)
+    holder = (lease.manifest.get("spec") or {}).get("holderIdentity")
+    return found if found and holder and found.holder == holder else None
+
+
+def parse_published_policy(text: str) -> PublishedPolicy | None:
+    """Return the policy in the annotation of a Lease; None if it is invalid or unknown."""
     try:
         found = msgspec.json.decode(text, type=PublishedPolicy)
     except (msgspec.DecodeError, RecursionError):
         return None
-    holder = (lease.manifest.get("spec") or {}).get("holderIdentity")
-    return found if holder and found.holder == holder and found.policy in POLICIES else None
+    return found if found.policy in POLICIES else None
 
 
 def published_policy_events(state: State, scheduler: str, *others: str) -> list[Payload]:

@@ -26,10 +26,6 @@ from support.paths import DATA
 from support.running.observed import added, observed
 
 REPORTS = sorted((DATA / "saved_clusters" / "reports").glob("*/cluster.json*"))
-FAULTS_OF_REDACTION = {
-    "ca-gang-below-minimum": "the redacted log shows neither the gang's lack of Pods nor the autoscaler",
-    "control-volcano-stale": "the redacted log does not show that the scheduler is Volcano",
-}
 CONTAINER = {"name": "zzmain", "image": "zzrepo/zzimage:zztag", "env": [{"value": "hush"}], "args": ["hush"]}
 
 
@@ -194,10 +190,7 @@ def test_prune_preserves_current_objects_and_redaction_removes_all_names(tmp_pat
 
 @pytest.mark.slow(one_in=9, ci_one_in=3)
 @pytest.mark.parametrize("path", REPORTS, ids=lambda path: path.parent.name)
-def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, path, request):
-    if fault := FAULTS_OF_REDACTION.get(path.parent.name):
-        request.applymarker(pytest.mark.xfail(reason=fault, raises=AssertionError))
-
+def test_why_gives_same_finding_codes_for_redacted_and_original_log(tmp_path, path):
     def causes(cluster):
         jobs = all_jobs(cluster, cluster.state, None)
         return [[(each.code, each.status) for each in why_job(cluster, ref).findings] for ref in jobs]
