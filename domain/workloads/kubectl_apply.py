@@ -192,7 +192,7 @@ class ServerRefusal(NamedTuple):
 
 def missing_crd_clause_or_raise(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
     """Explain that a kind needs a CRD from an earlier manifest. Raise BadRequest if there is no such CRD."""
-    if (definition := _find_crd(manifest, earlier)) is not None:
+    if (definition := find_crd(manifest, earlier)) is not None:
         return _needs_uncreated_object_clause(definition)
     raise _refusal_error(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
 
@@ -201,12 +201,12 @@ def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others
     """Raise BadRequest for a job whose CRD is neither installed nor among the other manifests."""
     for each in manifests:
         reader = readers_in(state).get(qualified_kind(each))
-        if reader and is_crd_not_installed(state, reader.declared.kind) and not _find_crd(each, others):
+        if reader and is_crd_not_installed(state, reader.declared.kind) and not find_crd(each, others):
             rule = f"the kind is not installed: the cluster does not serve {reader.declared.kind.resource}"
             raise_if_invalid(each, [faults.invalid("kind", each["kind"], rule)])
 
 
-def _find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
+def find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
     for each in (each for each in others if each["kind"] == "CustomResourceDefinition"):
         with suppress(KeyError, TypeError):  # the server may not have checked it
             served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}

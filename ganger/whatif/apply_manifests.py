@@ -15,7 +15,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
+from ganger.domain.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
 from ganger.domain.workloads.validation.batch_rules import (
@@ -95,6 +95,7 @@ def _validate_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> N
     namespaces = set(state.other_objects.get(NAMESPACE.name, ()))
     if (
         not namespaces
+        or is_redacted(state)
         or not has_listed_all(state, NAMESPACE)
         or lacks_other_namespaces(state, for_certain=True)
     ):

@@ -17,19 +17,6 @@ def would_all_jobs_start(jobs: Sequence[SubmittedJob]) -> bool | None:
     return True if jobs and all(job.starts for job in jobs) else None
 
 
-def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
-    """Return `result` with "cannot tell" for starts that depend on unread Pods or a cut-short run."""
-    jobs = (job if result.complete else job.with_deadline_exceeded() for job in result.submitted)
-    unread = "it fits, but no Pods of other namespaces were read, so the free capacity is not known"
-    return replace(
-        result,
-        submitted=tuple(
-            replace(job, starts=None, not_judged=unread) if job.starts and result.unread_pods else job
-            for job in jobs
-        ),
-    )
-
-
 def effects_on_other_jobs(result: WhatIf) -> WhatIf:
     """Return the what-if result without its entries on the submitted jobs, unless these are evicted."""
     submitted_names = {name for job in result.submitted for name in job.names}

@@ -51,6 +51,7 @@ from ganger.whatif.kueue_cycles import with_case_before_change
 from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.pod_dry_run import PodDryRun
+from ganger.whatif.source_doubts import find_unserved_objects, with_source_doubt
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.whatif.submissions import Submission, resubmit_blocked_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
@@ -177,6 +178,7 @@ def whatif(
     unknown: Sequence[SubmittedJob] = (),
     dry_run: DryRun = NOT_ASKED,
     pod_dry_run: PodDryRun | None = None,
+    skipped: Sequence[Mapping[str, Any]] = (),
 ) -> WhatIf:
     """Compare what happens with and without `change`, from the moment `at` (None: now) on.
 
@@ -189,7 +191,8 @@ def whatif(
     Node changes are applied last; they raise NotFound for an unknown node, and BadRequest for an endless
     drain. `all_waiting` lifts the limit on how many waiting jobs are diagnosed. `unknown` are the submitted
     jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the API server
-    reported about the manifests. `pod_dry_run` admits the Pods of the jobs among them.
+    reported about the manifests. `pod_dry_run` admits the Pods of the jobs among them. `skipped` are the
+    manifests that `change` does not apply, such as CRDs.
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
@@ -276,9 +279,25 @@ def whatif(
         dry_run,
         doubts_by_namespace(changed.state, outcomes),
     )
-    return replace(
+    unserved = find_unserved_objects(without.state, outcomes, dry_run, skipped)
+    jobs = [with_source_doubt(job, without.state, unserved) for job in jobs]
+    answer = replace(
         answer,
         submitted=tuple(_add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)),
+    )
+    return mark_uncertain_starts_unknown(answer)
+
+
+def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
+    """Return `result` with "cannot tell" for starts that depend on unread Pods or a cut-short run."""
+    jobs = (job if result.complete else job.with_deadline_exceeded() for job in result.submitted)
+    unread = "it fits, but no Pods of other namespaces were read, so the free capacity is not known"
+    return replace(
+        result,
+        submitted=tuple(
+            replace(job, starts=None, not_judged=unread) if job.starts and result.unread_pods else job
+            for job in jobs
+        ),
     )
 
 

@@ -21,6 +21,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 CLUSTER = [
     *(node(f"n{each}", cpu="64", memory="512Gi", gpu=8, labels={HOST: f"n{each}"}) for each in range(3)),
     pod("probe", node="n0", namespace="team") | {"status": {"phase": "Running"}},
+    {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "team"}},
 ]
 ON_ANY_HOST = {"nodeSelectorTerms": [{"matchExpressions": [{"key": HOST, "operator": "Exists"}]}]}
 PLACEMENT = {

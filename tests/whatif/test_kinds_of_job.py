@@ -17,13 +17,14 @@ from support.running.observed import added, observed
 HOST = "kubernetes.io/hostname"
 NODES = [node(f"n{each}", cpu="64", memory="512Gi", gpu=8, labels={HOST: f"n{each}"}) for each in range(2)]
 PROBE = pod("probe", node="n0", namespace="team") | {"status": {"phase": "Running"}}
+SYSTEM_POD = pod("dns", node="n0", namespace="kube-system") | {"status": {"phase": "Running"}}
 CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 
 
 @pytest.fixture
 def submit(tmp_path):
     def submitted(*manifests, objects=()):
-        with observed(tmp_path, added(*NODES, PROBE, *objects), listed=True) as cluster:
+        with observed(tmp_path, added(*NODES, SYSTEM_POD, PROBE, *objects), listed=True) as cluster:
             return whatif(cluster, lambda fork: apply_to_fork(fork, manifests))
 
     return submitted

@@ -19,7 +19,7 @@ from ganger.cli.source.flags import hint_command
 from ganger.cli.targets import NamedObject, parse_named_targets
 from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.deleted_jobs import parse_kind_to_delete
-from ganger.whatif.overall_result import mark_uncertain_starts_unknown, would_all_jobs_start
+from ganger.whatif.overall_result import would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S
 
 
@@ -141,8 +141,6 @@ def command(
         changes = changes.with_server_dry_run(settings, files, recursive=recursive)
     with open_question_backend(settings, server, writable=save is not None) as questions:
         result = questions.whatif(WhatIfOptions(changes, at, span, deadline, save, all_waiting))
-    if require_start:
-        result = mark_uncertain_starts_unknown(result)
     for sentence in staleness_notes(result.not_watched):
         print_note(sentence)
     if output == "json":

@@ -161,6 +161,7 @@ class LocalQuestions:
             unknown=asked.changes.jobs_of_unknown_kinds(self.cluster.state),
             dry_run=asked.changes.dry_run,
             pod_dry_run=asked.changes.pod_dry_run,
+            skipped=() if asked.changes.apply is None else asked.changes.apply.skipped,
         )
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":

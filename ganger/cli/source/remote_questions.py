@@ -12,7 +12,7 @@ from ganger.history.history import HistoryEntry
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
 from ganger.report.totals import GroupBy, Report
-from ganger.whatif.whatif import WhatIf
+from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
 from ganger.why.story.items import StoryPage
 
@@ -91,7 +91,10 @@ class RemoteQuestions:
             "drain": changes.nodes.drain,
             "allWaiting": asked.all_waiting,
         }
-        return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
+        result = self._client.whatif(
+            {**question, **{field: value for field, value in newer.items() if value}}
+        )
+        return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
 
 
 def _parse_history_target(target: NameQuery) -> tuple[Kind | str, str, str]:

@@ -41,6 +41,7 @@ class ChangingApiServer(ThreadingHTTPServer):
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.kinds = [NODE, NAMESPACE, POD_GROUP, POD]
         self.forbidden: set[Kind] = set()
+        self.only_namespace: str | None = None
         self.version: Manifest | None = None
         self.has_watch_list = True
         self.trouble = 0.0
@@ -144,7 +145,7 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(200, server.version)
         elif kind is None:
             self._answer(404)
-        elif kind in server.forbidden:
+        elif kind in server.forbidden or (kind.namespaced and server.only_namespace not in (None, root[-1])):
             self._answer(403)
         elif server.chance.random() < server.trouble:
             self._answer(server.chance.choice([401, 403, 500, 503]))
