@@ -38,7 +38,8 @@ class Belonging:
         # The emptiest nodes tend to decide the answer. Side by side, they let large halves go.
         self.nodes = sorted(filter(own.isdisjoint, on_node.values()), key=len)
         self._pods = {index for index, each in enumerate(objects) if each["kind"] == POD.name}
-        placed = set[int]().union(*on_node.values())
+        ended = {index for index in self._pods if state.pods[_subject_of(objects[index]).key].terminal}
+        placed = set[int]().union(*on_node.values()) - ended  # most Pods of a long log have ended
         self.jobs_without_nodes = list(filter(placed.isdisjoint, self.jobs))
         in_jobs = own.union(*self.jobs) - events
         self.others = [
