@@ -40,6 +40,7 @@ _SYSTEM_PREFIXES: Final = (
     "volcano.sh/",
 )
 """The labels, annotations and scheduling gates with these prefixes are named by their systems."""
+_NODE_COUNTS: Final = re.compile(r"\d+/\d+")
 _COUNT_OR_SWITCH: Final = re.compile(r"\d{1,5}|true|false")
 
 
@@ -86,6 +87,9 @@ class _ObjectRedactor(ReadRedactor):
         if key.startswith(_SYSTEM_PREFIXES) and _COUNT_OR_SWITCH.fullmatch(str(value)):
             return value
         return super()._redact_label_value(key, value)
+
+    def _redact_message_word(self, match: re.Match[str]) -> str:
+        return match[0] if _NODE_COUNTS.fullmatch(match[0]) else super()._redact_message_word(match)
 
     def _redact_scheduler_name(self, name: str) -> str:
         is_known = name in ("ganger", "kueue") or adapter_for_scheduler(name) is not None

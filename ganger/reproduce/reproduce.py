@@ -18,13 +18,19 @@ import msgspec
 
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.reproduce.answers import Answer, answer_of, answer_of_dump
 from ganger.reproduce.belonging import Belonging
 from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
 from ganger.reproduce.objects import dump_of
+from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.disagreements.halving import drop_unneeded
+from ganger.why.question import resolve_kind_in_log
 from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import record_of
+
+_AT_HINT = "in a log, choose a moment at which it waited with --at"
 
 
 class NotReproducible(GangerError):
@@ -32,7 +38,7 @@ class NotReproducible(GangerError):
 
 
 class NothingToReproduce(GangerError):
-    """The job runs or has ended."""
+    """The named object runs, has ended, is deleted, or is no job."""
 
 
 @dataclass(frozen=True)
@@ -77,13 +83,22 @@ def reproduce(
     return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by)
 
 
+def require_pod_or_group(state: State, kind: Kind, key: str) -> Ref:
+    """Return the reference to a Pod or group of `state`. Raises NothingToReproduce for anything else."""
+    kind = resolve_kind_in_log(state, kind, key)
+    if kind.name not in SCHEDULED_KINDS:
+        raise NothingToReproduce(f"{kind.name} {key} is not scheduled: name a job, a group or a Pod")
+    if record_of(state, kind.name, key) is None:
+        raise NothingToReproduce(f"{kind.name} {key} does not exist at position {state.position}: {_AT_HINT}")
+    return Ref.parse(f"{kind.name}/{key}")
+
+
 def answer_to_reproduce(cluster: Cluster, state: State, now: int, job: Ref) -> Answer:
     """Return the answer of `job`. Raises NothingToReproduce if `why` finds no cause."""
     answer = answer_of(cluster, job, state.position, now)
     if answer == Answer():
         raise NothingToReproduce(
-            f"{job.kind} {job.key} does not wait, so there is no cause to reproduce:"
-            " in a log, choose a moment at which it waited with --at"
+            f"{job.kind} {job.key} does not wait, so there is no cause to reproduce: {_AT_HINT}"
         )
     return answer
 

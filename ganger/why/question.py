@@ -178,7 +178,7 @@ def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
 def _object_conclusions(
     past: PastCluster, kind: Kind, key: str, level: int, budget: _Budget = None
 ) -> Conclusions:
-    kind = _resolve_kind_in_log(past.state, kind, key)
+    kind = resolve_kind_in_log(past.state, kind, key)
     if (record := record_of(past.state, kind.name, key)) is None:
         return _deleted_object_conclusions(past, kind, key, level)
     if kind.name not in SCHEDULED_KINDS:
@@ -223,7 +223,7 @@ def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) 
     return replace(stood, findings=then.findings, started=then.started, wait=wait)
 
 
-def _resolve_kind_in_log(state: State, kind: Kind, key: str) -> Kind:
+def resolve_kind_in_log(state: State, kind: Kind, key: str) -> Kind:
     """Return the kind under which the log stores a gang that the user calls a PodGroup or Workload."""
     if kind in (POD_GROUP, WORKLOAD) and record_of(state, kind.name, key) is None:
         for other in (POD_GROUP, COMPOSITE_POD_GROUP):

@@ -91,6 +91,12 @@ def test_a_job_that_runs_has_nothing_to_reproduce(ganger):
     assert "Pod research/notebook-mei does not wait" in result.err
 
 
+def test_a_deleted_pod_has_nothing_to_reproduce(ganger):
+    result = ganger("reproduce", "pod/vision/allreduce-1", "-f", str(Path(LOG).with_name("full-rack.jsonl")))
+    assert (result.code, result.out) == (2, "")
+    assert "does not exist at position 24" in result.err
+
+
 def test_a_server_gets_the_command_that_exports_its_log(ganger):
     error = ganger.error("reproduce", "job/train", "--server", "https://ganger.example")
     assert "`ganger log export incident.jsonl.zst --server https://ganger.example`" in error

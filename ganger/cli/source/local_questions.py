@@ -58,13 +58,13 @@ class LocalQuestions:
     ) -> "Reproduction":
         """Return the fewest objects that give the answer for `target`. Shows progress on a terminal."""
         from ganger.reproduce.redacting import open_redacted
-        from ganger.reproduce.reproduce import reproduce
+        from ganger.reproduce.reproduce import reproduce, require_pod_or_group
 
         cluster = self.cluster
         position, now = parse_moment_option(cluster, at) or (cluster.position, cluster.clock.now())
         asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
-        job = asked if isinstance(asked, Ref) else Ref.parse(f"{asked[0].name}/{asked[1]}")
         state = cluster.state_at(position)
+        job = asked if isinstance(asked, Ref) else require_pod_or_group(state, *asked)
         with ExitStack() as opened:
             if redact:
                 cluster, job = opened.enter_context(open_redacted(cluster, state, now, job))
