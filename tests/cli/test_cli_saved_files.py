@@ -301,4 +301,4 @@ def test_apply_and_whatif_expand_a_job_or_jobset_into_pods(ganger, name):
     assert ganger("apply", "-f", manifest).out == "pod/tune-0 created\npod/tune-1 created\n"
     assert ganger("apply", "-f", manifest).out == "pod/tune-0 unchanged\npod/tune-1 unchanged\n"
     told = ganger("whatif", "--from", str(SAVED / "cluster.json"), "-f", manifest, "-n", "team")
-    assert " team/tune would start\n" in told.out
+    assert " team/tune would start: it fits, but no Pods of other namespaces" in " ".join(told.out.split())
