@@ -18,6 +18,7 @@ WITHOUT_STORE = {"dump", "dump-command", "test", "version", "completion"}
 NEEDED = {
     **dict.fromkeys(("history", "describe", "get", "simulate", "log import", "db backup", "db restore"), "x"),
     "diff": "--since 1",
+    "reproduce": "x",
     "log prune": "--before 1",
     "config set": "-f x",
     "apply": "-f x",
