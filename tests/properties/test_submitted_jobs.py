@@ -62,8 +62,8 @@ def test_whatif_and_why_agree_on_cause_and_nodes_to_add_for_each_job_kind(kind, 
     """The nodes have 8 GPUs each, so arithmetic judges both answers."""
     sample, lacking = SAMPLES[kind](size, gpus), -(-size * gpus // 8) - nodes
     cluster = [node(f"n{each}", cpu="64", memory="512Gi", gpu=8) for each in range(nodes)]
-    for namespace in ("team", "kube-system"):
-        cluster.append(pod("probe", node="n0", namespace=namespace) | {"status": {"phase": "Running"}})
+    probes = (pod("probe", node="n0", namespace=each) for each in ("team", "kube-system"))
+    cluster += [each | {"status": {"phase": "Running"}} for each in probes]
     after = whatif_submit(cluster, list(map(as_written, sample.written)))
     assert after.starts is (lacking <= 0), after
     if lacking > 0:
