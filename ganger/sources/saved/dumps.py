@@ -75,10 +75,20 @@ def _header_in_json(file: SavedFile, part: TextPart) -> object:
 
 
 def _header_in_yaml(file: SavedFile, part: TextPart) -> object:
-    """Parse the field DUMP_FIELD before the `items` of a List, without going through the items."""
-    items = file.content.find(b"\nitems:", part.start, part.end)
-    header = _YAML_HEADER.search(file.content, part.start, items) if items >= 0 else None
+    """Parse the field DUMP_FIELD of a List, without parsing the items."""
+    items = _find_yaml_field(file, part, "items")
+    start = None if items is None else _find_yaml_field(file, part, DUMP_FIELD)
+    header = None if start is None else _YAML_HEADER.match(file.content, start, part.end)
     return None if header is None else parse_documents(header[0], file.name, part)[0][DUMP_FIELD]
+
+
+def _find_yaml_field(file: SavedFile, part: TextPart, name: str) -> int | None:
+    """Return the offset of a top-level field of a YAML document, or None."""
+    key = f"{name}:".encode()
+    if file.content.startswith(key, part.start):
+        return part.start
+    newline = file.content.find(b"\n" + key, part.start, part.end)
+    return None if newline < 0 else newline + 1
 
 
 def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:
