@@ -87,7 +87,7 @@ _PARTS: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[^./-]")
 _FIGURE: Final = re.compile(
     r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+|\d{1,5}/\d{1,5}"
 )
-_RESOURCE: Final = re.compile(r"(?:requests\.|limits\.|count/|OutOf)\S+|\S+/gpu")
+_RESOURCE: Final = re.compile(r"(?:requests\.|limits\.|count/|OutOf)\S+|[^/.]+\.[^/]+/gpu")
 _POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
 _SCHEDULER_MESSAGE: Final = re.compile(r"\d+/\d+ nodes are available: | to appear in scheduling queue")
 """The forms of kube-scheduler's verdicts. Any other verdict is free text, and is removed as a whole."""
@@ -286,6 +286,8 @@ class ReadRedactor(Redactor):
         if quoted is not None:
             return word if _POD_SECURITY_LEVEL.fullmatch(quoted) else f'"{self._redact_image(quoted)}"'
         before = match.string[max(match.start() - len("Insufficient "), 0) : match.start()]
+        if before.endswith("taint {"):
+            return self.redact_label_key(word)
         if _STORAGE_CLASS_INFIX in word or _RESOURCE.fullmatch(word) or before == "Insufficient ":
             return self._redact_resource_name(word)
         if _is_kubernetes_word(word) or (word.isdecimal() and before.endswith("=")):

@@ -6,6 +6,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+import yaml
 
 from ganger import open as open_cluster
 from ganger.cli.console import ProgressBar
@@ -100,3 +101,35 @@ def test_a_deleted_pod_has_nothing_to_reproduce(ganger):
 def test_a_server_gets_the_command_that_exports_its_log(ganger):
     error = ganger.error("reproduce", "job/train", "--server", "https://ganger.example")
     assert "`ganger log export incident.jsonl.zst --server https://ganger.example`" in error
+
+
+@pytest.mark.parametrize(
+    "order", ["apiVersion ganger items kind", "items kind apiVersion ganger", "ganger kind apiVersion items"]
+)
+def test_a_list_keeps_its_time_in_any_order_of_its_fields(ganger, order):
+    dump = json.loads(ganger("reproduce", *LLAMA, "--deadline", "0", "-o", "json").out)
+    dump["ganger"]["time"] = "2026-04-01T00:00:00Z"
+    Path("saved.yaml").write_text(yaml.safe_dump({key: dump[key] for key in order.split()}, sort_keys=False))
+    assert "as of 2026-04-01T00:00:00Z" in ganger("get", "nodes", "-f", "saved.yaml").err
+
+
+@pytest.mark.parametrize("command", ["log export", "reproduce pod/gpu -n acme --deadline 0"])
+def test_a_name_that_ends_like_a_gpu_resource_is_redacted_in_a_verdict(ganger, command):
+    message = "0/1 nodes are available: 1 node(s) had untolerated taint {acme.com/gpu: x}. pod acme/gpu"
+    verdict = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    node = {
+        "kind": "Node",
+        "metadata": {"name": "n1"},
+        "spec": {"taints": [{"key": "acme.com/gpu", "value": "x", "effect": "NoSchedule"}]},
+        "status": {"allocatable": {"pods": "9"}},
+    }
+    pod = {
+        "kind": "Pod",
+        "metadata": {"name": "gpu", "namespace": "acme"},
+        "spec": {"containers": [{"name": "c", "image": "x"}]},
+        "status": {"phase": "Pending", "conditions": [verdict]},
+    }
+    Path("saved.yaml").write_text(yaml.safe_dump_all({"apiVersion": "v1", **each} for each in (node, pod)))
+    result = ganger(*command.split(), "--redact", "-f", "saved.yaml")
+    assert "untolerated" in result.out
+    assert "acme" not in result.out
