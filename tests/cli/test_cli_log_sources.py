@@ -211,3 +211,16 @@ def test_a_hint_has_the_source_without_secrets(settings: Settings, server: str |
     with click.Context(main.ganger, info_name="kubectl ganger", obj=settings) as context:
         context.params["server"] = server
         assert hint_command("why") == expected
+
+
+def test_redacting_overwrites_an_earlier_export_but_no_log_of_another_history(ganger: Ganger) -> None:
+    Path("node.json").write_text('{"apiVersion": "v1", "kind": "Node", "metadata": {"name": "other"}}')
+    assert ganger("--store", "other.db", "apply", "-f", "node.json").code == 0
+    export = ("--store", "other.db", "log", "export")
+    incident = Path("log.jsonl").read_bytes()
+    assert "--redact -f log.jsonl NEW_FILE" in ganger.error(*export, "--redact", "log.jsonl")
+    assert Path("log.jsonl").read_bytes() == incident
+    assert ganger(*export, "own.zst").code == 0
+    assert "another history" in ganger("log", "export", "--redact", "-f", "log.jsonl", "own.zst").err
+    for _ in range(2):
+        assert ganger(*export, "--redact", "own.zst").code == 0

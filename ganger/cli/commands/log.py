@@ -1,5 +1,6 @@
 """`ganger log`."""
 
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
@@ -25,6 +26,7 @@ from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
     from ganger.cli.redaction_key import Codebook
+    from ganger.store.files.archive import ArchiveHeader
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
@@ -284,6 +286,8 @@ def _export_range(
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
+    if codebook is not None:
+        _protect_log_of_other_history(file, cluster)
     with _open_export_output(file) as out, progress_bar("exporting") as bar:
 
         def show_progress(done: int) -> None:
@@ -306,6 +310,37 @@ def _export_range(
             )
         codebook.save(codes)
         return head
+
+
+def _protect_log_of_other_history(file: Path | None, cluster: "Cluster") -> None:
+    """Raise CannotDo if the output `file` is the log of another history, and so was likely meant as input."""
+    header = _read_unredacted_header(file)
+    if header is None:
+        return
+    start = cluster.log.head_before_start()
+    if header.last_position < start.position and header.stream == cluster.log.stream:
+        warn(f"replacing {file}, an unredacted log that ends before this log begins")  # no hash to compare
+        return
+    own = start if header.last_position == start.position else cluster.log.get(header.last_position)
+    if own is None or own.hash.hex() != header.head_hash:
+        raise CannotDo(
+            f"{file} is the log of another history, and would be overwritten. To redact it, run `ganger log"
+            f" export --redact -f {shlex.quote(str(file))} NEW_FILE`. To replace it, delete it first"
+        )
+
+
+def _read_unredacted_header(file: Path | None) -> "ArchiveHeader | None":
+    """Return the header of `file` if it is an exported log with real names."""
+    from ganger.store.files.archive import parse_header
+    from ganger.store.files.compression import first_line_of
+
+    if file is None or file == STDIO_PATH or not file.is_file():
+        return None
+    try:
+        header = parse_header(first_line_of(file))
+    except BadArchive:
+        return None
+    return None if header.redacted else header
 
 
 def _export_from_server(
@@ -332,11 +367,12 @@ def _export_from_server(
         with _open_export_output(file) as out:
             return download_export(client, period, out)
     begin, end = (0, None) if period == PeriodQuery() else fetch_export_position_range(client, period)
+    needs_whole_log = end is None or _read_unredacted_header(file) is not None  # to compare their histories
     with TemporaryDirectory(prefix="ganger-") as folder:
         copy = Settings(str(Path(folder) / "export.db"), name)
         with (
             open_configured_store(copy, create=True, durable=False) as store,
-            stream_export_lines(client, PeriodQuery(until=None if end is None else str(end))) as lines,
+            stream_export_lines(client, PeriodQuery(until=None if needs_whole_log else str(end))) as lines,
             progress_bar("downloading") as bar,
         ):
             import_log(store, name, lines, progress=bar)
