@@ -47,6 +47,7 @@ class WhatIfRequest(RequestBody, extra="forbid"):
 
     at: str | None = Field(None, description=AT_HELP)
     apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas")
+    crds: list[dict[str, Any]] = Field([], description="CustomResourceDefinitions that come with the jobs")
     delete: list[ObjectToDelete] = Field([])
     configuration: dict[str, Any] | None = Field(None, description="a KubeSchedulerConfiguration")
     add_nodes: list[NodesToAdd] = Field([])
@@ -115,6 +116,7 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
         ),
         all_waiting=question.all_waiting,
         unknown=results_for_unknown_job_kinds(question.apply, cluster.state),
+        skipped=question.crds,
     )
 
 

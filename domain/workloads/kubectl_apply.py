@@ -207,7 +207,7 @@ def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others
 
 
 def find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
-    for each in (each for each in others if each["kind"] == "CustomResourceDefinition"):
+    for each in (each for each in others if each.get("kind") == "CustomResourceDefinition"):
         with suppress(KeyError, TypeError):  # the server may not have checked it
             served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}
             if each["spec"]["names"]["kind"] == manifest["kind"] and manifest["apiVersion"] in served:

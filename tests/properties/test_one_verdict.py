@@ -27,6 +27,7 @@ from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.odd_input import ganger, no_settings
+from support.commands.serving import serving as serving_store
 from support.paths import DATA
 from support.running.api_world import Api
 from support.stores.empty_store import open_new_store
@@ -205,3 +206,22 @@ def test_a_record_follows_a_kind_that_is_removed_and_installed_again(tmp_path):
         wait_for(lambda: ask_python(job_of(world), source="recorded.db") is None)
         server.kinds.append(MPI_JOB)
         wait_for(lambda: ask_python(job_of(world), source="recorded.db") is True)
+
+
+@pytest.mark.slow
+def test_a_server_counts_the_crd_that_comes_with_a_job(tmp_path):
+    world = World(submits_mpi=True)
+    crd = {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": "mpijobs.kubeflow.org"},
+        "spec": {"group": "kubeflow.org", "names": {"kind": "MPIJob"}, "versions": [{"name": "v2beta1"}]},
+    }
+    with serving(world, tmp_path) as (_, kubeconfig):
+        Path("crd.json").write_text(json.dumps(crd))
+        run(f"dump --kubeconfig {kubeconfig} -o dump.json")
+        run("--store dumped.db log import dump.json")
+        with serving_store(tmp_path, store="dumped.db") as server:
+            for source in ("--store dumped.db", f"--server {server.url}"):
+                assert ask_command(job_of(world), f"whatif {source}") is None
+                assert ask_command(job_of(world), f"whatif {source} -f crd.json") is True

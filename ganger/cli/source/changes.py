@@ -15,11 +15,12 @@ from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, find_kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_with
-from ganger.domain.workloads.kubectl_apply import validate_kinds_installed
+from ganger.domain.workloads.kubectl_apply import find_crd, validate_kinds_installed
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_to_manifest
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork
@@ -86,6 +87,17 @@ class RequestedChanges:
                 metadata["namespace"] = self.namespace
         return manifests
 
+    @property
+    def crds(self) -> list[Manifest]:
+        """The skipped CustomResourceDefinitions that define the kind of a manifest, without their schemas."""
+        if self.apply is None:
+            return []
+        return [
+            _without_schemas(crd)
+            for crd in self.apply.skipped
+            if any(find_crd(manifest, [crd]) for manifest in self.apply)
+        ]
+
     def jobs_of_unknown_kinds(self, state: State) -> list[SubmittedJob]:
         """Return the jobs to apply whose kind ganger cannot read. Raises CannotDo if one has no name."""
         if self.apply is None:
@@ -107,6 +119,12 @@ class RequestedChanges:
                 validate_kinds_installed(cluster.state, self.manifests, self.apply.skipped)
                 outcomes += apply_to_fork(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
+
+
+def _without_schemas(crd: Manifest) -> Manifest:
+    """Return a CRD with only the names of its versions, since a job's schema can take megabytes."""
+    versions = [{"name": version["name"]} for version in crd["spec"]["versions"]]
+    return {"kind": crd["kind"], "spec": {**crd["spec"], "versions": versions}}
 
 
 def read_change_manifests(

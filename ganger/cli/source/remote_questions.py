@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ganger.cli.errors import CannotDo
+from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.named_objects import split_name_if_job_kind
 from ganger.cli.source.client import Client
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
@@ -72,7 +72,7 @@ class RemoteQuestions:
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
         changes = asked.changes
-        question = {
+        question: dict[str, object] = {
             "at": asked.at,
             "apply": changes.manifests,
             "delete": [
@@ -90,10 +90,16 @@ class RemoteQuestions:
             "cordon": changes.nodes.cordon,
             "drain": changes.nodes.drain,
             "allWaiting": asked.all_waiting,
+            "crds": changes.crds,
         }
-        result = self._client.whatif(
-            {**question, **{field: value for field, value in newer.items() if value}}
-        )
+        question |= {field: value for field, value in newer.items() if value}
+        try:
+            result = self._client.whatif(question)
+        except FromServer as error:
+            if not error.message.startswith("crds:"):
+                raise
+            del question["crds"]  # a server of an earlier release takes each kind for installed
+            result = self._client.whatif(question)
         return mark_uncertain_starts_unknown(result)  # a server of an earlier release has not done so
 
 
