@@ -37,6 +37,7 @@ ANSWERS = {
     "disagreements": ["DisagreementList"],
     "replay": ["ReplayResult"],
     "get": ["Object", "ObjectList"],
+    "reproduce": [],
     "config show": ["Configuration"],
     "db size": ["StoreSize"],
 }
@@ -119,7 +120,8 @@ def test_fields_page_is_current(openapi, golden_page):
     parts, seen = {"csv": csv_table(schemas)}, {"Envelope"}
     for section, roots in sections.items():
         names = with_parts(roots, schemas, seen)
-        parts[section] = "\n".join(struct_text(name, schemas, section) for name in names)
+        if roots:
+            parts[section] = "\n".join(struct_text(name, schemas, section) for name in names)
     page = REFERENCE / "fields.md"
     text = with_generated(page, parts)
     headings = re.findall(r"^#+ (.*)", text.lower(), re.MULTILINE)
