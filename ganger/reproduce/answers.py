@@ -12,6 +12,10 @@ import msgspec
 
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shortage import Unit
+from ganger.domain.kube.readable_amounts import format_amount_pair
+from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.wording import count_noun
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.question import why_job
@@ -32,6 +36,7 @@ class Answer:
     resource: str = ""
     needed: int = 0
     shortfall: int = 0
+    unit: Unit = field(default=Unit.AMOUNT, compare=False)
     failure: str = ""
     """Why there is no answer: the message of an error, or the type and place of a crash."""
     wording: tuple[object, ...] = field(default=(), compare=False)
@@ -40,8 +45,17 @@ class Answer:
     """The codes and effects of all findings, and the objects that were not understood."""
 
     def __str__(self) -> str:
-        shortage = self.resource and f"short of {self.resource} by {self.shortfall} of {self.needed}"
+        shortage = self.resource and self._describe_shortage()
         return self.failure or ", ".join(filter(None, (self.outlook, self.code, shortage))) or "started"
+
+    def _describe_shortage(self) -> str:
+        if self.unit is Unit.PODS:
+            return f"short of {self.resource} for {self.shortfall} of {count_noun(self.needed, 'Pod')}"
+        if self.unit is Unit.NODES:
+            return f"short of {self.resource} on {self.shortfall} of {count_noun(self.needed, 'needed node')}"
+        scale = CPU if self.resource == "gpu" else self.resource  # KAI counts its `gpu` in thousandths, too
+        shortfall, needed = format_amount_pair(scale, self.shortfall, self.needed)
+        return f"short of {self.resource} by {shortfall} of {needed}"
 
     def reads_like(self, other: "Answer") -> bool:
         """Return True if this is the `other` answer in the same words, and with no further problem."""
@@ -69,7 +83,9 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
     if not (shortage := main.shortage):
         return answer
     shortfall = shortage.needed - shortage.room
-    return replace(answer, resource=shortage.resource, needed=shortage.needed, shortfall=shortfall)
+    return replace(
+        answer, resource=shortage.resource, needed=shortage.needed, shortfall=shortfall, unit=shortage.unit
+    )
 
 
 def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:

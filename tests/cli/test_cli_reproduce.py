@@ -10,6 +10,8 @@ import yaml
 
 from ganger import open as open_cluster
 from ganger.cli.console import ProgressBar
+from ganger.domain.findings.shortage import Unit
+from ganger.reproduce.answers import Answer
 from support.commands.cli_world import Ganger
 from support.paths import REPO
 from support.running.observed import recorded
@@ -133,3 +135,36 @@ def test_a_name_that_ends_like_a_gpu_resource_is_redacted_in_a_verdict(ganger, c
     result = ganger(*command.split(), "--redact", "-f", "saved.yaml")
     assert "untolerated" in result.out
     assert "acme" not in result.out
+
+
+@pytest.mark.parametrize(
+    ("resource", "unit", "shortfall", "words"),
+    [
+        ("cpu", Unit.PODS, 1, "for 1 of 2 Pods"),
+        ("cpu", Unit.NODES, 1, "on 1 of 2 needed nodes"),
+        ("cpu", Unit.AMOUNT, 500, "by 0.5 of 1"),
+        ("gpu", Unit.AMOUNT, 8000, "by 8 of 16"),
+        ("memory", Unit.AMOUNT, 2**30, "by 1 GiB of 2 GiB"),
+    ],
+)
+def test_a_shortage_is_printed_in_its_unit(resource, unit, shortfall, words):
+    answer = Answer(resource=resource, unit=unit, shortfall=shortfall, needed=2 * shortfall)
+    assert str(answer) == f"short of {resource} {words}"
+
+
+@pytest.mark.parametrize(
+    "words", ["follower pod node selector not set", "leader pod not yet scheduled", "key in ConfigMap"]
+)
+def test_a_redacted_event_keeps_the_words_that_tell_causes_apart(ganger, words):
+    metadata = {"name": "train", "namespace": "lab", "uid": "u1"}
+    pod = {"kind": "Pod", "metadata": metadata, "spec": {"containers": [{"name": "c", "image": "x"}]}}
+    event = {
+        "kind": "Event",
+        "metadata": {"name": "train.1", "namespace": "lab"},
+        "involvedObject": {"apiVersion": "v1", "kind": "Pod", **metadata},
+        "type": "Warning",
+        "reason": "Failed",
+        "message": words,
+    }
+    Path("saved.yaml").write_text(yaml.safe_dump_all({"apiVersion": "v1", **each} for each in (pod, event)))
+    assert words in ganger("log", "export", "--redact", "-f", "saved.yaml").out
