@@ -206,7 +206,7 @@ def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others
             raise_if_invalid(each, [faults.invalid("kind", each["kind"], rule)])
 
 
-def find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
+def find_crd(manifest: Manifest, others: Sequence[Mapping[str, Any]]) -> Mapping[str, Any] | None:
     for each in (each for each in others if each.get("kind") == "CustomResourceDefinition"):
         with suppress(KeyError, TypeError):  # the server may not have checked it
             served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}

@@ -133,7 +133,8 @@ def test_rejections_prints_the_same_from_server_and_store(
     local = ganger("rejections", *words)
 
     assert "Insufficient" in local.out
-    assert ganger("rejections", *words, "--server", reader) == local
+    hinted = local._replace(err=local.err.replace("TIME`", f"TIME --server {reader}`"))
+    assert ganger("rejections", *words, "--server", reader) == hinted
 
 
 def test_history_from_a_server_is_complete_across_pages(

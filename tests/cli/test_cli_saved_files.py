@@ -222,7 +222,7 @@ def test_configmaps_and_services_in_manifests_are_skipped_with_a_note(ganger):
     assert ganger("apply", "-f", chart) == (0, "pod/tune created\n", skipped)
     assert ganger("delete", "-f", chart) == (0, 'pod "tune" deleted\n', skipped)
     told = ganger("whatif", "--from", str(SAVED / "cluster.json"), "-f", chart)
-    assert "Scheduled immediately, on n1" in told.out
+    assert "Pod default/tune would start: it fits, but no Pods of other namespaces" in told.out
     assert skipped in told.err
 
 

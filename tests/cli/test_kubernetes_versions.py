@@ -149,8 +149,7 @@ def test_a_redacted_log_gives_the_same_answer(ganger, name):
     for field in ("verdict", "rules", "notJudged"):
         assert answer[field] == before[field]
     assert answer["findings"][0]["code"] == before["findings"][0]["code"]
-    # To agree needs the cause that the scheduler named, and its message is redacted.
-    assert answer["agrees"] is (None if before["agrees"] else before["agrees"])
+    assert answer["agrees"] is before["agrees"]
 
 
 def test_each_replica_of_a_group_is_a_gang(folder):

@@ -256,7 +256,7 @@ def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(
 def test_version_1_log_header_is_read_with_keep_scheduling_default(log: EventLog) -> None:
     writer_of(log)
     (first,) = log.read()
-    old = first.line.replace(b'"version":5', b'"version":1').replace(b'"minorFrom":"none",', b"")
+    old = first.line.replace(b'"version":6', b'"version":1').replace(b'"scope":{},', b"")
     assert b'"version":1' in old
     observed = EVENT_READER.decode_event(first.type, old).payload
     assert (observed.cluster, observed.keep, observed.version.minor_of_applied_rules) == (

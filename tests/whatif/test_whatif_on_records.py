@@ -266,7 +266,9 @@ def test_pod_frees_its_node_on_time_in_changed_fork_while_other_fork_is_idle(sql
     night.run(first, 0, 60)
     night.run(ETL, 60, 80)
     night.run(train, 80, 90)
-    assert "train 60s earlier Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(_add_node)
+    assert "train 60s earlier Scheduled after 80s, on n1 Scheduled after 20s, on extra" in night.text(
+        _add_node
+    )
 
 
 def test_replacement_pod_of_indexed_job_is_matched_to_victim_by_index(sqlite_store: Store) -> None:

@@ -57,7 +57,9 @@ def _messages_about(state: State, pod: Pod) -> Iterator[SchedulerMessage]:
         said = msgspec.convert(stored, Quoted)
         if said.message and is_same_scheduler(said.by, pod.spec.scheduler):
             is_routine = "isNote" in stored and said.reason in ROUTINE_REASONS
-            yield SchedulerMessage(Ref.parse(pod.subject), said, is_routine, is_warning="isNote" not in stored)
+            yield SchedulerMessage(
+                Ref.parse(pod.subject), said, is_routine, is_warning="isNote" not in stored
+            )
 
 
 def _warnings_of_earlier_pods(case: Case, scheduler: str) -> Iterator[SchedulerMessage]:
