@@ -215,7 +215,7 @@ def find_crd(manifest: Manifest, others: Sequence[Mapping[str, Any]]) -> Mapping
     return None
 
 
-def _needs_uncreated_object_clause(manifest: Manifest) -> str:
+def _needs_uncreated_object_clause(manifest: Mapping[str, Any]) -> str:
     return f"it needs {manifest['kind']} {manifest_name(manifest)}, which a dry run does not create"
 
 
