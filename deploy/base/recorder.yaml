@@ -21,7 +21,7 @@ spec:
       initContainers:
         - name: upgrade
           image: ganger
-          args: [db, upgrade]
+          args: [db, upgrade, --schema-only]
           env:
             - name: GANGER_STORE
               valueFrom:

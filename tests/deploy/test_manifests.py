@@ -108,7 +108,9 @@ def test_containers_use_the_current_image_and_restricted_security_context(folder
 def test_the_schema_is_upgraded_while_no_recorder_runs(folder: Path) -> None:
     spec = deployed("Deployment", folder)["ganger-recorder"]["spec"]
     assert (spec["replicas"], spec["strategy"]["type"]) == (1, "Recreate")
-    assert [each["args"] for each in spec["template"]["spec"]["initContainers"]] == [["db", "upgrade"]]
+    assert [each["args"] for each in spec["template"]["spec"]["initContainers"]] == [
+        ["db", "upgrade", "--schema-only"]
+    ]
 
 
 def test_two_schedulers_replace_the_recorder() -> None:

@@ -37,7 +37,7 @@ spec:
       {{- end }}
       initContainers:
         - name: upgrade
-          args: [db, upgrade]
+          args: [db, upgrade, --schema-only]
           {{- include "ganger.container" . | nindent 10 }}
             {{- include "ganger.more" .Values.extraEnv | indent 12 }}
           resources:

@@ -121,8 +121,9 @@ def current(settings: Settings) -> int:
 
 
 @command.command()
+@click.option("--schema-only", is_flag=True, help="Only upgrade the tables, and build no cache.")
 @pass_settings
-def upgrade(settings: Settings) -> None:
+def upgrade(settings: Settings, schema_only: bool) -> None:
     """Upgrade the schema of the store, or create it. Snapshots and the cache of reports are renewed."""
     from ganger.cli.open_cluster import save_snapshots_or_warn
     from ganger.store.catalog import stream_names
@@ -130,6 +131,8 @@ def upgrade(settings: Settings) -> None:
 
     before, now = upgrade_store(settings.store)
     print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")
+    if schema_only:
+        return
     with closing(open_store(settings.store, create=False)) as store:
         save_snapshots_or_warn(store, stream_names(store))
         for name in stream_names(store):
