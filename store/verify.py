@@ -1,11 +1,11 @@
 """Checks a whole log: the hash chain, the columns beside the lines, the head, the indexes."""
 
-from array import array
-from collections.abc import Callable
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from itertools import chain
 from typing import Final
 
-import numpy as np
-from sqlalchemy import func, select
+from sqlalchemy import Connection, and_, func, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
@@ -14,7 +14,7 @@ from ganger.store.beginning_rows import read_carried_event_checksums, read_fork_
 from ganger.store.beginnings import event_checksum
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import StoreDamaged
-from ganger.store.log import EventLog
+from ganger.store.log import PAGE, EventLog
 from ganger.store.tables import events, objects, streams, subjects
 
 Progress = Callable[[int], None]
@@ -22,14 +22,16 @@ Progress = Callable[[int], None]
 
 _REPORT_EVERY: Final = 10_000
 
+_SPAN: Final = 10_000
+"""The positions that share a balance in the check of the index by subject."""
+
 
 def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
     """Verify the integrity of the log's start and of every event, and return the log's head.
 
     Each hash is computed again over the stored bytes. Positions, batches and times must be in order, the
     columns must agree with the lines, and the head must be the last event. `deep` also checks that the index
-    by subject has exactly the subjects of the lines; this takes some 64 bytes of memory for each of them.
-    Raises CorruptLog at the first wrong position.
+    by subject has exactly the subjects of the lines. Raises CorruptLog at the first wrong position.
 
     A log that was cut short together with its head still passes. To detect that, compare the head hash with
     one that was noted before.
@@ -186,76 +188,83 @@ def _unreadable_event_error(log: EventLog, after: int, until: int, error: StoreD
 
 
 class _SubjectIndexChecker:
-    """Verifies that the subject index has exactly the subjects that the events name."""
+    """Verifies that the subject index has exactly the subjects that the events name.
+
+    The events come by position and the index by object, and neither fits into memory. So each span of
+    positions has a balance: the events add the hashes of their entries, and the index subtracts its own.
+    A span whose balance is not zero is read again, to find the position.
+    """
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
-        self._positions = array("q")
-        self._objects = array("q")
-        self._ids = self._read_object_ids()
+        self._stream_id = select(streams.c.id).where(streams.c.name == log.stream).scalar_subquery()
+        self._balances: defaultdict[int, int] = defaultdict(int)
 
     def expect_subjects_of(self, envelope: Envelope) -> None:
-        """Record an event's subjects as expected index entries. Raises CorruptLog if one has no id."""
         for subject in envelope.subjects:
-            object_id = self._ids.get(subject)
-            if object_id is None:
-                raise CorruptLog(f"the index by subject lacks {subject!r}", position=envelope.position)
-            self._positions.append(envelope.position)
-            self._objects.append(object_id)
+            self._balances[envelope.position // _SPAN] += _entry_hash(envelope.position, subject)
 
     def check(self, until: int) -> None:
-        """Compare the stored index with the collected subjects up to `until`. Raises CorruptLog."""
-        named, forgotten = self._read_total_and_pruned_counts()
-        indexed = max(len(self._ids) + forgotten if forgotten else 0, max(self._ids.values(), default=0))
+        """Compare the stored index with the expected subjects up to `until`. Raises CorruptLog."""
+        for position, subject in self._read_entries(until):
+            self._balances[position // _SPAN] -= _entry_hash(position, subject)
+        wrong_spans = [span for span, balance in self._balances.items() if balance]
+        if wrong_spans:
+            first = min(wrong_spans) * _SPAN
+            position = self._first_wrong_position(range(first, min(first + _SPAN, until + 1)))
+            raise CorruptLog("the index by subject differs from the subjects of the line", position=position)
+        self._check_object_count(until)
+
+    def _first_wrong_position(self, span: range) -> int:
+        surplus = Counter(entry for entry in self._read_entries(span[-1]) if entry[0] in span)
+        after = max(span.start - 1, self._log.position_before_start())
+        for event in chain(self._log.retained_old_events(), self._log.read(after, span[-1])):
+            if event.position in span:
+                surplus.subtract((event.position, subject) for subject in decode_line(event.line).subjects)
+        return min(position for (position, _), count in surplus.items() if count)
+
+    def _check_object_count(self, until: int) -> None:
+        claimed = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
+        stored = select(func.count(), func.max(objects.c.id)).where(objects.c.stream_id == self._stream_id)
+        with self._log.store.read_transaction() as connection:
+            named, forgotten = connection.execute(claimed).one_or_none() or (0, 0)
+            count, highest_id = connection.execute(stored).one()
+        indexed = max(count + forgotten if forgotten else 0, highest_id or 0)
         if named != indexed:
             raise CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=until)
-        wanted = _sorted_position_id_pairs(self._positions, self._objects)
-        stored = _sorted_position_id_pairs(*self._read_entries(until))
-        shorter = min(len(wanted), len(stored))
-        differs = np.flatnonzero((wanted[:shorter] != stored[:shorter]).any(axis=1))
-        if len(differs):
-            position = int(min(wanted[differs[0], 0], stored[differs[0], 0]))
-        elif len(wanted) != len(stored):
-            longer = wanted if len(wanted) > shorter else stored
-            position = int(longer[shorter, 0])
-        else:
-            return
-        raise CorruptLog("the index by subject differs from the subjects of the line", position=position)
 
-    def _read_total_and_pruned_counts(self) -> tuple[int, int]:
-        query = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
-        with self._log.store.read_transaction() as connection:
-            named, forgotten = connection.execute(query).one_or_none() or (0, 0)
-        return named, forgotten
-
-    def _read_object_ids(self) -> dict[str, int]:
-        query = (
-            select(objects.c.subject, objects.c.id)
-            .join(streams, streams.c.id == objects.c.stream_id)
-            .where(streams.c.name == self._log.stream)
-        )
-        with self._log.store.read_transaction() as connection:
-            return {row.subject: row.id for row in connection.execute(query)}
-
-    def _read_entries(self, until: int) -> "tuple[array[int], array[int]]":
-        query = (
-            select(subjects.c.position, subjects.c.object_id)
-            .join(streams, streams.c.id == subjects.c.stream_id)
-            .where(streams.c.name == self._log.stream, subjects.c.position <= until)
-        )
-        positions, object_ids = array("q"), array("q")
+    def _read_entries(self, until: int) -> Iterator[tuple[int, str]]:
+        """Yield position and subject of the entries, except those that a prune has yet to delete."""
         begins = self._log.position_before_start()
         with self._log.store.read_transaction() as connection:
             carried = read_carried_event_checksums(connection, self._log.stream)
-            for position, object_id in connection.execute(query.execution_options(yield_per=10_000)):
+            for position, subject in self._read_rows(connection, until):
                 if position > begins or carried is None or position in carried:
-                    positions.append(position)
-                    object_ids.append(object_id)
-        return positions, object_ids
+                    yield position, subject
+
+    def _read_rows(self, connection: Connection, until: int) -> Iterator[tuple[int, str]]:
+        """Yield position and subject of each row. The subject is empty if no object has the row's id."""
+        own_objects = objects.c.stream_id == self._stream_id
+        own_rows = and_(subjects.c.stream_id == self._stream_id, subjects.c.position <= until)
+        # Objects have no index by id. An outer join makes SQLite begin with them.
+        named = (
+            select(subjects.c.position, objects.c.subject)
+            .outerjoin_from(objects, subjects, and_(own_rows, subjects.c.object_id == objects.c.id))
+            .where(own_objects)
+        )
+        unread = connection.execute(select(func.count()).where(own_rows)).scalar_one()
+        for position, subject in connection.execute(named.execution_options(yield_per=PAGE)):
+            if position is not None:
+                unread -= 1
+                yield position, subject
+        if unread:
+            used_ids = select(subjects.c.object_id).where(own_rows)
+            unknown_ids = used_ids.except_(select(objects.c.id).where(own_objects))
+            unnamed = select(subjects.c.position).where(own_rows, subjects.c.object_id.in_(unknown_ids))
+            for position in connection.scalars(unnamed.execution_options(yield_per=PAGE)):
+                yield position, ""
 
 
-def _sorted_position_id_pairs(
-    positions: "array[int]", object_ids: "array[int]"
-) -> np.ndarray[tuple[int, int], np.dtype[np.int64]]:
-    pairs = np.column_stack((np.asarray(positions, dtype=np.int64), np.asarray(object_ids, dtype=np.int64)))
-    return pairs[np.lexsort((pairs[:, 1], pairs[:, 0]))]
+def _entry_hash(position: int, subject: str) -> int:
+    # Not of a tuple: sums of those hashes often stay equal when two entries swap their subjects.
+    return hash(f"{position} {subject}")

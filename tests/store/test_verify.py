@@ -1,5 +1,6 @@
 """`verify_log` detects any damage to a log, and reports its position."""
 
+import tracemalloc
 from collections.abc import Callable
 from typing import Any
 
@@ -142,9 +143,21 @@ def forget_object(name: str) -> Tamper:
     )
 
 
+def index_unknown_object(connection: Connection, stream_id: int) -> None:
+    connection.execute(insert(subjects).values(stream_id=stream_id, object_id=999, position=6))
+
+
+def swap_entries_5_and_6(connection: Connection, stream_id: int) -> None:
+    both = (subjects.c.stream_id == stream_id) & subjects.c.position.in_([5, 6])
+    rows = connection.execute(delete(subjects).where(both).returning(subjects)).mappings().all()
+    connection.execute(insert(subjects), [{**row, "position": 11 - row["position"]} for row in rows])
+
+
 @pytest.mark.parametrize(
     ("tamper", "position"),
     [
+        pytest.param(index_unknown_object, 6, id="entry of no object"),
+        pytest.param(swap_entries_5_and_6, 5, id="entries swapped"),
         pytest.param(drop_index(1), 1, id="first entry dropped"),
         pytest.param(drop_index(5), 5, id="inner entry dropped"),
         pytest.param(drop_index(9), 9, id="last entry dropped"),
@@ -152,13 +165,31 @@ def forget_object(name: str) -> Tamper:
         pytest.param(forget_object("Pod/default/p2"), 3, id="object forgotten"),
     ],
 )
-def test_only_deep_verify_detects_a_wrong_subject_index(log: EventLog, tamper: Tamper, position: int) -> None:
+def test_only_deep_verify_detects_a_wrong_subject_index(
+    log: EventLog, tamper: Tamper, position: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ganger.store.verify._SPAN", 3)
     append_nine_events(log)
     damage(log, tamper)
     verify_log(log)
     with pytest.raises(CorruptLog) as caught:
         verify_log(log, deep=True)
     assert caught.value.position == position
+
+
+@pytest.mark.slow
+def test_memory_of_deep_verify_does_not_grow_with_the_log(new_log: NewLog) -> None:
+    def peak_bytes(count: int) -> int:
+        log = new_log()
+        log.append(drafts(count), at=1)
+        tracemalloc.start()
+        try:
+            verify_log(log, deep=True)
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    assert 1.2 * peak_bytes(3_000) > peak_bytes(9_000)
 
 
 @pytest.mark.slow
