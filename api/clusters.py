@@ -17,17 +17,18 @@ from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
-from ganger.api.monitoring.metrics import Metrics
+from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.pages.page_cache import PageCache
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
+from ganger.store.background_verifier import BackgroundVerifier
+from ganger.store.damage import verify_since_snapshot
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
-from ganger.store.verify import verify_log
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
@@ -40,7 +41,7 @@ WRITERS: Final = 8
 """Threads that write requests to the store. Each works for one cluster at a time."""
 
 OPENERS: Final = 4
-"""Threads that open clusters. Checking a long log takes minutes, which must not delay other answers."""
+"""Threads that open clusters. A log without snapshots takes minutes, which must not delay other answers."""
 
 LONG_REST_US: Final = 86_400 * SECOND
 """A simulated log whose last event is older may be an incident that the user only wants to read."""
@@ -75,7 +76,7 @@ class ServedCluster:
 
 
 class Clusters:
-    """The server's open clusters. Each is opened on first use, after its whole log is verified.
+    """The server's open clusters. Each is opened on first use, after its newest events are verified.
 
     The `default` cluster is opened at once. `clock` creates each cluster's clock. With `work`, a pool of
     workers schedules the Pods of all clusters. `saved` is a default cluster that was just loaded from a file:
@@ -95,6 +96,8 @@ class Clusters:
         self.default = default
         self.is_saved = saved is not None
         self.metrics = Metrics()
+        self.verifier = BackgroundVerifier(store)
+        self.metrics.current.register(DamageMetrics(self.verifier))
         self._clock = clock
         self._schedules = work
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
@@ -103,6 +106,8 @@ class Clusters:
         self._open = {} if saved is None else {default: self._start_serving(saved)}
         self._closed = False
         self.open(default)
+        self.verifier.refresh_marks()
+        self.verifier.start()
         self.health = HealthChecker(self._check_store_health)
         self.workers = Pool(store, self._create_worker) if work else None
         if self.workers is not None:
@@ -148,11 +153,13 @@ class Clusters:
         self._writers.shutdown()
         if self.workers is not None:
             self.workers.stop()
+        self.verifier.close()
         self.health.close()
 
     def _check_store_health(self) -> None:
         """Raise StoreError if the store is unwritable (unreadable, if read-only), or the clock is skewed."""
         self._reopen_rewound_clusters()
+        self.verifier.refresh_marks()
         if self.store.read_only:
             check_readable(self.store)
             return
@@ -174,10 +181,12 @@ class Clusters:
                 self.open(served.log.stream)
 
     def _verify_and_open(self, name: str) -> Cluster:
-        verify_log(EventLog(self.store, name), progress=self._raise_if_closed)
+        event_log = EventLog(self.store, name)
+        trusted_until = verify_since_snapshot(event_log, self._raise_if_closed)
         cluster = Cluster.open(self.store, name, clock=self._clock())
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
             raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
+        self.verifier.add_log(event_log, trusted_until)
         if self._schedules:
             _warn_if_log_has_rested(cluster)
         return cluster

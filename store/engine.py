@@ -44,6 +44,7 @@ class Store:
     """
 
     def __init__(self, location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> None:
+        self._location = location
         self.url = parse_location(location)
         self.read_only = read_only
         self._creates = create and not read_only
@@ -92,6 +93,10 @@ class Store:
         self._check_writable()
         with self.translate_errors(), self.backend.write_transaction() as connection:
             yield connection
+
+    def open_writable_twin(self) -> "Store":
+        """Open the same database again, for writing. Its tables are not upgraded. The caller closes it."""
+        return Store(self._location, create=False)
 
     def stream_reader(self, stream: str) -> StreamReader:
         """Return the stream's SQL reader, so that EventLog need not import SQLAlchemy."""

@@ -1,6 +1,6 @@
 """Errors of a store. Each message is one line and says what to do."""
 
-from ganger.domain.errors import GangerError
+from ganger.domain.errors import CorruptLog, GangerError
 
 
 class StoreError(GangerError):
@@ -29,6 +29,29 @@ class StoreLocked(StoreError):
 
 class StoreReadOnly(StoreError):
     """The store can be read but not written."""
+
+
+class MarkedAsDamaged(StoreReadOnly):
+    """The log was found damaged, and takes no writes until it is repaired. Recorders wait for that."""
+
+    def __init__(self, stream: str, fault: str) -> None:
+        super().__init__(f"writes are refused: {describe_damage(stream, fault)}")
+
+
+class DamageFound(CorruptLog):
+    """A stored log has failed its verification."""
+
+    def __init__(self, stream: str, fault: GangerError) -> None:
+        super().__init__(describe_damage(stream, str(fault)))
+        self.position = fault.position if isinstance(fault, CorruptLog) else None
+
+
+def describe_damage(stream: str, fault: str) -> str:
+    return (
+        f"{fault}. The log of cluster {stream!r} is damaged. To go on, keep this store as evidence, run"
+        " `ganger db backup --salvage FILE`, and restore FILE into a new store. If you repair this store"
+        " instead, run `ganger log verify` afterwards"
+    )
 
 
 class StoreFull(StoreError):

@@ -16,7 +16,7 @@ from ganger.domain.log.envelope import Draft
 from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
 from ganger.store.beginnings import LogStart, LogStartWithEvents
 from ganger.store.chain import LogHead, StoredEvent
-from ganger.store.errors import ConnectionLost, StoreError, StoreRemoved, StoreWentBack
+from ganger.store.errors import ConnectionLost, MarkedAsDamaged, StoreError, StoreRemoved, StoreWentBack
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
 
@@ -381,6 +381,8 @@ class EventLog:
                 last, outcomes = lost
                 if [each.hash for each in self._reader.events_at(connection, [last.position])] == [last.hash]:
                     return outcomes
+            if head.damage is not None:
+                raise MarkedAsDamaged(self.stream, head.damage)
             if expected is not None and expected != head.position:
                 if catch_up is None:
                     raise PositionConflict(self.stream, expected=expected, head=head.position)

@@ -13,7 +13,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     """A stream's row in the database: its newest position, hash and time, and its lease epoch.
 
     `objects` is the highest object id assigned so far. `forgotten` counts the ids that pruning deleted; such
-    an object gets a new id if an event names it again.
+    an object gets a new id if an event names it again. While there is `damage`, nothing is appended.
     """
 
     id: int
@@ -23,6 +23,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     objects: int = 0
     lease_epoch: int = 0
     forgotten: int = 0
+    damage: str | None = None
 
     def with_head(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
         return replace(self, position=position, hash=chain_hash, at_us=at_us, objects=objects)

@@ -40,6 +40,7 @@ streams = Table(
     Column("lease_holder", Text),  # the process whose worker is active on the stream
     Column("settled", BigInteger, nullable=False, server_default="0"),  # see store.leases.release
     Column("forgotten", BigInteger, nullable=False, server_default="0"),  # how many of `objects` were pruned
+    Column("damage", Text),  # what is wrong with the log, see store.damage
     UniqueConstraint("name", name="uq_streams_name"),
 )
 

@@ -26,12 +26,16 @@ _SPAN: Final = 10_000
 """The positions that share a balance in the check of the index by subject."""
 
 
-def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
+def verify_log(
+    log: EventLog, *, after: int = 0, deep: bool = False, progress: Progress | None = None
+) -> LogHead:
     """Verify the integrity of the log's start and of every event, and return the log's head.
 
     Each hash is computed again over the stored bytes. Positions, batches and times must be in order, the
     columns must agree with the lines, and the head must be the last event. `deep` also checks that the index
     by subject has exactly the subjects of the lines. Raises CorruptLog at the first wrong position.
+
+    With `after`, which excludes `deep`, the events up to that position are trusted.
 
     A log that was cut short together with its head still passes. To detect that, compare the head hash with
     one that was noted before.
@@ -39,7 +43,11 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
     with log.consistent_view() as now:
         claimed, last = _read_head_and_last_position(now)
         index = _SubjectIndexChecker(now) if deep else None
-        checker = ChainChecker(verify_log_start(now, None if index is None else index.expect_subjects_of))
+        if index is None:
+            start = _head_to_continue_from(now, after)
+        else:
+            start = verify_log_start(now, index.expect_subjects_of)
+        checker = ChainChecker(start)
         try:
             for event in now.read(checker.head.position, claimed.position):
                 envelope = checker.check(event)
@@ -56,13 +64,24 @@ def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None =
     return claimed
 
 
-def verify_up_to(log: EventLog, position: int) -> LogHead:
-    """Verify the log's hash chain up to a position, and return the head there. Raises CorruptLog."""
+def verify_up_to(log: EventLog, position: int, *, after: int = 0) -> LogHead:
+    """Verify the hash chain from `after` up to `position`, and return the head there. Raises CorruptLog."""
     with log.consistent_view() as now:
-        checker = ChainChecker(verify_log_start(now))
+        checker = ChainChecker(_head_to_continue_from(now, after))
         for event in now.read(checker.head.position, position):
             checker.check(event)
     return checker.head
+
+
+def _head_to_continue_from(log: EventLog, position: int) -> LogHead:
+    """Return the stored head at `position`, or the verified start of the log if that is not earlier."""
+    position = min(position, log.head().position)  # the store may have gone back
+    if position <= log.position_before_start():
+        return verify_log_start(log)
+    event = log.get(position)
+    if event is None:
+        raise CorruptLog("the event is missing", position=position)
+    return LogHead(position, event.hash, event.at)
 
 
 def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:

@@ -23,6 +23,7 @@ from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.store.background_verifier import BackgroundVerifier
 from ganger.store.errors import StoreError
 from ganger.worker.cluster import Cluster
 
@@ -226,3 +227,27 @@ class PolicyMetrics(Collector):
                 nodes.add_metric([name, purpose], len({node for each in own for node in each.nodes}))
                 gangs.add_metric([name, purpose], len(own))
         yield from (policy, nodes, gangs)
+
+
+class DamageMetrics(Collector):
+    """Collects the progress and the results of a server's verification of its logs."""
+
+    def __init__(self, verifier: BackgroundVerifier) -> None:
+        self._verifier = verifier
+
+    def collect(self) -> Iterator[Metric]:
+        damaged = GaugeMetricFamily(
+            "ganger_log_damaged", "1 if the log was found damaged", labels=["cluster"]
+        )
+        unverified = GaugeMetricFamily(
+            "ganger_log_unverified_events",
+            "Old events that this server has yet to verify",
+            labels=["cluster"],
+        )
+        counts = self._verifier.count_unverified_events()
+        messages = self._verifier.describe_damaged_logs()
+        for name in sorted({*counts, *messages}):
+            damaged.add_metric([name], name in messages)
+        for name, count in counts.items():
+            unverified.add_metric([name], count)
+        yield from (damaged, unverified)

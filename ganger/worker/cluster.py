@@ -69,11 +69,13 @@ class Cluster(CommittingLog, ObjectViews):
 
         With `verify`, the log's hash chain is checked first. Raises CorruptLog with the position.
         """
-        from ganger.store.verify import verify_log as verify_chain
-
         log, snapshots, samples = open_log(store, name)
         if verify:
-            verify_chain(log)
+            from ganger.store.damage import remember_damage
+            from ganger.store.verify import verify_log as verify_chain
+
+            with remember_damage(log):
+                verify_chain(log)
         return cls(log, snapshots, clock=clock, new_uid=new_uid, samples=samples)
 
     def apply(

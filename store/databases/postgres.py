@@ -122,6 +122,7 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
 _MOVE_HEAD = """
 UPDATE streams SET position = %b, hash = %b, at_us = %b, objects = %b
 WHERE id = %b AND position = %b AND hash = %b AND objects = %b AND lease_epoch = %b AND forgotten = %b
+AND damage IS NULL
 RETURNING id
 """
 
@@ -364,7 +365,7 @@ def _invalidate_pool_if_closed(connection: psycopg.Connection, _record: object, 
 
 def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
-        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten"
+        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage"
         " FROM streams WHERE name = %s FOR UPDATE",
         (name,),
     ).one_or_none()

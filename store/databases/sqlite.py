@@ -368,7 +368,8 @@ def _begin_transaction(connection: Connection) -> None:
 
 def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
-        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten FROM streams WHERE name = ?",
+        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage"
+        " FROM streams WHERE name = ?",
         (name,),
     ).one_or_none()
     return None if row is None else StreamRow(*row)

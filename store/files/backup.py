@@ -21,13 +21,15 @@ from itertools import chain, islice
 from typing import BinaryIO, Final, NamedTuple, Self, TypeVar, cast
 
 import msgspec
-from sqlalchemy import Connection, func, insert, select, update
+from sqlalchemy import ColumnElement, Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
+from ganger.store.beginnings import LogStartWithEvents
 from ganger.store.catalog import stream_names
 from ganger.store.chain import LogHead
+from ganger.store.damage import remember_damage
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
@@ -62,6 +64,18 @@ class BackedUpCluster(NamedTuple):
 
     name: str
     head: LogHead
+
+
+class IntactPart(NamedTuple):
+    """The part of a damaged log from `start`, or else from its own start, up to `until`; nothing for 0."""
+
+    first_damage: int
+    start: LogStartWithEvents | None
+    until: int
+
+
+Salvage = Callable[[EventLog], IntactPart | None]
+"""Returns the part of a log that is to be saved, or None for the whole log."""
 
 
 class _Header(msgspec.Struct, frozen=True, kw_only=True):
@@ -124,19 +138,36 @@ class _StreamHead(NamedTuple):
     position: int
     hash: bytes
     epoch: int
+    start: LogStartWithEvents | None = None  # of a salvaged log
+    lacks_end: bool = False
 
 
-def write_backup(store: Store, out: BinaryIO, *, progress: Progress | None = None) -> list[BackedUpCluster]:
-    """Write all clusters of `store` to `out` as they are now. Raises CorruptLog if a log is damaged."""
+def write_backup(
+    store: Store, out: BinaryIO, *, progress: Progress | None = None, salvage: Salvage | None = None
+) -> list[BackedUpCluster]:
+    """Write all clusters of `store` to `out` as they are now.
+
+    Raises DamageFound if a log is damaged, unless `salvage` chooses a part of it.
+    """
     with store.consistent_view() as now:
-        return _write_clusters(now, out, progress)
+        with now.read_transaction() as connection:
+            heads = _read_stream_heads(connection)
+        if salvage is not None:
+            heads = [_limit_to_part(each, salvage(EventLog(now, each.name))) for each in heads]
+        return _write_clusters(now, [each for each in heads if each.position], out, progress)
 
 
-def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> list[BackedUpCluster]:
+def _limit_to_part(stream: _StreamHead, part: IntactPart | None) -> _StreamHead:
+    if part is None:
+        return stream
+    return stream._replace(start=part.start, position=part.until, lacks_end=part.start is None)
+
+
+def _write_clusters(
+    store: Store, heads: list[_StreamHead], out: BinaryIO, progress: Progress | None
+) -> list[BackedUpCluster]:
     with store.read_transaction() as connection:
-        clusters = [
-            (stream, _read_cluster_header(connection, stream)) for stream in _read_stream_heads(connection)
-        ]
+        clusters = [(stream, _read_cluster_header(connection, stream)) for stream in heads]
     total = sum(stream.position for stream, _ in clusters)
     hashed = _HashingWriter(out)
     hashed.write(_encode_line(_Header(clusters=len(clusters), events=total, format=FORMAT, version=VERSION)))
@@ -248,12 +279,14 @@ def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
     query = select(
         streams.c.id, streams.c.name, streams.c.position, streams.c.hash, streams.c.lease_epoch
     ).where(streams.c.position > 0)
-    return [_StreamHead._make(row) for row in connection.execute(query.order_by(streams.c.name))]
+    return [_StreamHead(*row) for row in connection.execute(query.order_by(streams.c.name))]
 
 
 def _read_cluster_header(connection: Connection, stream: _StreamHead) -> _ClusterHeader:
-    keys = select(func.count()).where(idempotency.c.stream_id == stream.id)
+    keys = select(func.count()).where(_is_saved_key(stream))
     pages = select(recorder_pages).where(recorder_pages.c.stream_id == stream.id).order_by("number")
+    if stream.lacks_end:  # a recorder must not resume after events that the log does not have
+        pages = pages.limit(0)
     return _ClusterHeader(
         epoch=stream.epoch,
         keys=connection.execute(keys).scalar_one(),
@@ -265,19 +298,25 @@ def _read_cluster_header(connection: Connection, stream: _StreamHead) -> _Cluste
     )
 
 
+def _is_saved_key(stream: _StreamHead) -> ColumnElement[bool]:
+    after = 0 if stream.start is None else stream.start.head.position
+    return (idempotency.c.stream_id == stream.id) & idempotency.c.last.between(after + 1, stream.position)
+
+
 def _export_verified_log(
     store: Store, out: _HashingWriter, stream: _StreamHead, progress: Callable[[int], None] | None
 ) -> LogHead:
     log = EventLog(store, stream.name)
-    try:
-        verify_log_start(log)
-        head = export_log(log, cast(BinaryIO, out), until=stream.position, progress=progress)
-        if head.hash != stream.hash:
+    with remember_damage(log):
+        if stream.start is None:
+            verify_log_start(log)
+        head = export_log(
+            log, cast(BinaryIO, out), beginning=stream.start, until=stream.position, progress=progress
+        )
+        if head.hash != stream.hash and not stream.lacks_end:
             raise CorruptLog(
                 "the hash of the head differs from the hash of the last event", position=stream.position
             )
-    except CorruptLog as error:
-        raise CorruptLog(f"cluster {stream.name!r} is damaged: {error}", position=None) from error
     return head
 
 
@@ -285,7 +324,7 @@ def _read_idempotency_keys(store: Store, stream: _StreamHead) -> Iterator[_Idemp
     """The idempotency keys that existed at the moment of the backup, page by page."""
     page = (
         select(idempotency.c.key, idempotency.c.first, idempotency.c.last, idempotency.c.digest)
-        .where(idempotency.c.stream_id == stream.id, idempotency.c.last <= stream.position)
+        .where(_is_saved_key(stream))
         .order_by(idempotency.c.key)
         .limit(CHUNK)
     )

@@ -15,7 +15,8 @@ from ganger.cli.source.flags import hint_command
 
 if TYPE_CHECKING:
     from ganger.store.engine import Store
-    from ganger.store.files.backup import BackedUpCluster
+    from ganger.store.files.backup import BackedUpCluster, IntactPart
+    from ganger.store.log import EventLog
 
 FILE = click.Path(path_type=Path)
 
@@ -27,8 +28,9 @@ def command() -> None:
 
 @command.command()
 @click.argument("file", type=FILE)
+@click.option("--salvage", is_flag=True, help="Save the intact part of a damaged log, and say what is lost.")
 @pass_settings
-def backup(settings: Settings, file: Path) -> None:
+def backup(settings: Settings, file: Path, salvage: bool) -> None:
     """Write all clusters of the store to FILE, or to standard output for -.
 
     Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
@@ -42,7 +44,7 @@ def backup(settings: Settings, file: Path) -> None:
         _open_backup_output(file) as out,
         progress_bar("saving") as bar,
     ):
-        saved = write_backup(store, out, progress=bar)
+        saved = write_backup(store, out, progress=bar, salvage=_salvage_and_print_loss if salvage else None)
     if file == STDIO_PATH:
         print_note(f"saved {_cluster_count_text(saved)}")
     else:
@@ -154,6 +156,28 @@ def _save_report_cache(store: "Store", name: str) -> None:
         return
     for each in cluster.notes:
         print_note(each)
+
+
+def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
+    from ganger.domain.kube.times import rfc3339
+    from ganger.replay.exporting.salvage import find_intact_part
+
+    part = find_intact_part(log)
+    if part is None:
+        return None
+    if part.start is not None:
+        cut = part.start.head
+        loss = (
+            f"has its present state, but lacks its history up to position {cut.position} ({rfc3339(cut.at)})"
+        )
+    elif part.until:
+        loss = f"lacks its present state: it ends at position {part.until} of {log.head().position}"
+    else:
+        loss = "lacks the whole cluster"
+    if part.start is None and log.last_recorder_commit_time() is not None:
+        loss += ". Start the recorder or scheduler on an empty store: it lists the cluster again"
+    print_note(f"cluster {log.stream!r} is damaged at position {part.first_damage}. The backup {loss}")
+    return part
 
 
 @contextmanager

@@ -65,19 +65,20 @@ def head(settings: Settings) -> None:
 def verify(settings: Settings) -> int:
     """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position.
 
-    LOG is an exported log, or - for standard input. The default is the log in the store.
+    LOG is an exported log, or - for standard input. The default is the log in the store. A damaged log in a
+    store is marked, and refuses writes until this command passes.
     """
     from ganger.cli.open_cluster import open_log
     from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
+    from ganger.store.damage import verify_and_update_mark
     from ganger.store.files.archive import parse_header
     from ganger.store.files.compression import first_line_of
-    from ganger.store.verify import verify_log
 
     if settings.file is None:
         with open_log(settings) as log:
             return _print_verification(
-                lambda progress: verify_log(log, deep=True, progress=progress), log.head().position
+                lambda progress: verify_and_update_mark(log, progress), log.head().position
             )
     with rereadable_path(settings.file) as path:
         header = parse_header(first_line_of(path))  # a file that is no log is wrong use, and not damage
@@ -195,10 +196,12 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.domain.kube.wording import count_noun
     from ganger.history.times.written_times import AGE
     from ganger.replay.exporting import retention
+    from ganger.store.damage import verify_since_snapshot
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
     with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
+        verify_since_snapshot(log)
         clock = SystemClock()
         cluster = Cluster.open(log.store, log.stream, clock=clock)
         moment = parse_moment_option(cluster, before, "--before", may_precede=True)

@@ -14,6 +14,7 @@ from ganger.replay.exporting.log_window import (
     older_event_positions_needed,
 )
 from ganger.store.chain import LogHead
+from ganger.store.damage import remember_damage, require_no_damage_mark
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
 from ganger.worker.clocks import now_ignoring_forward_jumps
@@ -42,8 +43,11 @@ def prune(
     these events are damaged: the new beginning would hide that.
     """
     log = cluster.log
+    require_no_damage_mark(log)
     base = log.head_before_start()
     last = max(base.position, min(until, log.head().position - 1))
+    with remember_damage(log):
+        verify_up_to(log, last + 1, after=last)  # this event says where the batch begins
     position = max(base.position, batch_boundary_before(log, last))
     stored = count_events_up_to(log, position)
     if not dry_run:
@@ -51,7 +55,8 @@ def prune(
     if position == base.position:
         left = count_events_up_to(log, position)
         return PruneResult(base, stored - left, left)
-    head = verify_up_to(log, position)
+    with remember_damage(log):
+        head = verify_up_to(log, position)
     state = cluster.state_at(position)
     carried = older_event_positions_needed(log, state)
     if not dry_run:

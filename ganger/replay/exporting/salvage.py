@@ -1,0 +1,99 @@
+"""Chooses the part of a damaged log that a backup can still save.
+
+The better part is the end, which has the present state. It begins at a snapshot after the last damaged event,
+as if the log had been pruned there. Such a window needs the older events of the objects that still exist, so
+a damaged event can rule out some snapshots, or all. Then only the events before the first damage are left.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.state.snapshots.codec import FORMAT
+from ganger.replay.exporting.log_window import (
+    batch_boundary_after,
+    build_start_with_older_events,
+    older_event_positions_needed,
+)
+from ganger.store.beginnings import LogStartWithEvents
+from ganger.store.damage import remember_damage
+from ganger.store.errors import DamageFound, StoreDamaged
+from ganger.store.files.backup import IntactPart
+from ganger.store.log import EventLog
+from ganger.store.snapshots import Snapshots
+from ganger.store.verify import verify_log, verify_log_start, verify_up_to
+from ganger.worker.clocks import SystemClock
+from ganger.worker.cluster import Cluster
+
+_DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
+
+
+def find_intact_part(log: EventLog) -> IntactPart | None:
+    """Return the part of `log` that can be saved; None if it is not damaged. `log` is a consistent view."""
+    try:
+        with remember_damage(log):
+            verify_log(log)
+    except DamageFound as error:
+        first_damage = error.position or 0
+    else:
+        return None
+    for snapshot in _with_doubling_steps(_snapshots_after_all_damage(log, first_damage)):
+        with suppress(*_DAMAGE):  # at a later snapshot, the damaged event's object may be gone
+            return IntactPart(first_damage, _build_verified_start(log, snapshot), log.head().position)
+    return IntactPart(first_damage, None, _last_whole_batch_before(log, first_damage))
+
+
+def _snapshots_after_all_damage(log: EventLog, damage: int) -> list[int]:
+    """Return the positions of the snapshots after which the log is intact, oldest first."""
+    positions = sorted(Snapshots(log.store, log.stream, format=FORMAT).positions())
+    while positions := [each for each in positions if each > damage]:
+        try:
+            verify_log(log, after=positions[0])
+        except CorruptLog as error:
+            damage = max(positions[0], error.position or 0)
+        else:
+            break
+    return positions
+
+
+def _with_doubling_steps(positions: Sequence[int]) -> Iterator[int]:
+    """Yield the 1st, 2nd, 4th … and the last position, since each try reads the history of all objects."""
+    number = 1
+    while number < len(positions):
+        yield positions[number - 1]
+        number *= 2
+    yield from positions[-1:]
+
+
+def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents | None:
+    """Build the start of a window at a snapshot. Raises CorruptLog if it would rest on damaged data."""
+    body, _ = Snapshots(log.store, log.stream, format=FORMAT).read_body_or_fault(snapshot)
+    if body is None:  # the State would be folded from the damaged events
+        raise CorruptLog("the snapshot cannot be used", position=snapshot)
+    cluster = Cluster.open(log.store, log.stream, clock=SystemClock())
+    cut = batch_boundary_after(log, snapshot)
+    needed = older_event_positions_needed(log, cluster.state_at(cut))
+    begins = log.position_before_start()
+    if any(position <= begins for position in needed):
+        verify_log_start(log)
+    for position in needed:
+        if position > begins:
+            verify_up_to(log, position, after=position - 1)
+    return build_start_with_older_events(cluster, cut)
+
+
+def _last_whole_batch_before(log: EventLog, damage: int) -> int:
+    """Return the end of the last batch that surely ends before `damage`; 0 if there is none."""
+    before = log.get(damage - 1)
+    if before is None or damage <= log.position_before_start() + 1:
+        return 0
+    end = decode_line(before.line).batch - 1  # the damaged event may belong to that batch
+    try:
+        verify_up_to(log, end)
+    except CorruptLog as error:  # a line that cannot be decompressed hides earlier damage on its page
+        return _last_whole_batch_before(log, error.position or 0)
+    return end
