@@ -7,7 +7,7 @@ import resource
 import signal
 import socket
 from collections.abc import AsyncIterator, Iterator
-from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, suppress
+from contextlib import ExitStack, asynccontextmanager, closing, contextmanager, nullcontext, suppress
 from functools import partial
 from typing import Final, NamedTuple, cast
 
@@ -24,6 +24,7 @@ from ganger.api.listening import listener_url, open_listener
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
 from ganger.record.progress import RecorderProgress
+from ganger.report.caches import fill_caches_in_background
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
@@ -82,7 +83,9 @@ def serve(
     read_only = endpoint.options.read_only
     with closing(open_store(store_url, create=not read_only, read_only=read_only)) as store:
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not read_only)
-        _run_server(clusters, endpoint, recorder, scheduler)
+        fills_caches = not read_only and recorder is None  # a recorder in this process fills them
+        with fill_caches_in_background(store) if fills_caches else nullcontext():
+            _run_server(clusters, endpoint, recorder, scheduler)
     log.info("stopped")
     return 0
 
@@ -107,6 +110,8 @@ def open_application(store_url: str, cluster_name: str, options: AccessOptions) 
         opening.callback(store.close)
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=not read_only)
         opening.callback(clusters.close)
+        if not read_only:
+            opening.enter_context(fill_caches_in_background(store))
         app = create_app(clusters, options.allowed_hosts, policy)
         resources = opening.pop_all()
 

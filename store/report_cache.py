@@ -1,161 +1,175 @@
-"""The cache of `ganger report`: a row for each job that is over, and a checkpoint at which folding goes on.
+"""The cache of `ganger report`: blocks of jobs that are over, and a checkpoint at which folding goes on.
 
-Rows are only added, in one transaction with the checkpoint that counts them. Rows beyond that count are left
-from an earlier cache, and mean nothing. So a cache is dropped by deleting or replacing one row.
+A block is numbered by its hash, and counts only while the checkpoint lists it. So two processes can save the
+same block, and a prune can prepare the blocks of the shorter log while readers use the present blocks.
 
 As with a snapshot, nothing is repaired. The checkpoint's `digest` covers all that must agree:
 
 - the log's hash at its position, so it was folded from this log and not from one that was replaced,
 - the position at which the log begins, so a pruned log gives the same rows with and without a cache,
-- its body, and the number and sum of its rows. Each row that is read has a checksum of its own.
+- its body, with the list of its blocks.
 """
 
 import hashlib
-from collections.abc import Sequence
-from typing import Final, NamedTuple
+from collections.abc import Mapping, Sequence
+from typing import Final
 from zlib import crc32
 
+import msgspec
 import zstandard
-from sqlalchemy import ColumnElement, Connection, delete, func, insert, select
+from sqlalchemy import Connection, delete, insert, select
 
 from ganger.store.brief_lock import lock_stream_briefly
-from ganger.store.log import PAGE, EventLog
+from ganger.store.log import EventLog
 from ganger.store.snapshots import ZSTD_LEVEL
 from ganger.store.tables import beginnings, events, streams
 from ganger.store.tables import report_checkpoints as checkpoints
 from ganger.store.tables import report_jobs as jobs
 
-_MODULUS: Final = 2**32
-"""Times are summed modulo this, so that the sum fits in 64 bits."""
+_DELETED_AT_ONCE: Final = 200
 
 
-class CachedReport(NamedTuple):
-    """A report's saved intermediate state at a log position, with its encoded finished jobs."""
+class BlockLost(Exception):
+    """Raised if a block that a checkpoint lists is missing or damaged."""
+
+
+class JobBlock(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The number of a block of jobs, and what tells a reader whether it needs the block."""
+
+    number: int
+    last_us: int
+    longest_wait_us: int
+
+
+class CachedReport(msgspec.Struct, frozen=True):
+    """A report's intermediate state at a log position, and the blocks of its finished jobs."""
 
     position: int
+    chain_hash: bytes
     body: bytes
-    jobs: list[bytes]
+    blocks: Sequence[JobBlock]
 
 
 class ReportCache:
-    """Stores a report's checkpoint and finished jobs, so that the next report need not replay the log.
+    """Stores a report's checkpoint and finished jobs. All methods raise StoreError.
 
     `begins` is the position before the log's first event. `format` is the version of the caller's encoding.
     """
 
     def __init__(self, log: EventLog, *, begins: int, format: int) -> None:  # noqa: A002 — the word for it
-        self._log = log
-        self._begins = begins
+        self.log = log
+        self.begins = begins
         self._format = format
-        self._seen: bytes | None = None  # the digest in the store, valid or not
-        self._count = self._sum = 0
 
-    def load(self, since: int = 0) -> CachedReport | None:
-        """Return the checkpoint and the jobs active at or after `since`; None if there is no valid one.
-
-        After None, `save` begins a new cache. Raises StoreError.
-        """
-        with self._log.store.read_transaction() as connection:
-            stream_id = _stream_id(connection, self._log)
-            saved = connection.execute(
-                select(checkpoints).where(checkpoints.c.stream_id == stream_id)
-            ).first()
-            self._seen = None if saved is None else saved.digest
-            if saved is None or saved.format != self._format:
-                return None
-            counted = jobs.c.stream_id == stream_id, jobs.c.number <= saved.jobs
-            sums = select(
-                func.count(), func.coalesce(func.sum(jobs.c.checksum + jobs.c.last_us % _MODULUS), 0)
+    def position(self) -> int:
+        """Return the position of the checkpoint without checking it, or else that of the log's start."""
+        with self.log.store.read_transaction() as connection:
+            query = select(checkpoints.c.position).where(
+                checkpoints.c.stream_id == _stream_id(connection, self.log),
+                checkpoints.c.format == self._format,
             )
-            count, total = map(int, connection.execute(sums.where(*counted)).one())
-            chain_hash = _chain_hash_at(connection, stream_id, saved.position)
-            if (saved.jobs, saved.digest) != (
-                count,
-                self._checkpoint_digest(chain_hash, count, total, saved.body),
-            ):
-                return None
-            wanted = select(jobs.c.checksum, jobs.c.body).where(*counted, jobs.c.last_us >= since)
-            rows = connection.execute(wanted).all()
-        if any(crc32(body) != checksum for checksum, body in rows):
+            return connection.scalar(query) or self.begins
+
+    def load(self) -> CachedReport | None:
+        """Return the checkpoint; None if there is no valid one."""
+        with self.log.store.read_transaction() as connection:
+            body = self._read_valid_body(connection, after=0)
+        if body is None:
             return None
-        self._count, self._sum = count, total
-        return CachedReport(saved.position, zstandard.decompress(saved.body), [body for _, body in rows])
+        return msgspec.msgpack.decode(zstandard.decompress(body), type=CachedReport)
 
-    def estimate_job_count(self, since: int) -> int:
-        """Estimate how many cached jobs were active at or after a given time. Raises StoreError."""
-        with self._log.store.read_transaction() as connection:
-            own = jobs.c.stream_id == _stream_id(connection, self._log)
-            return connection.scalar(select(func.count()).where(own, jobs.c.last_us >= since)) or 0
+    def read_block(self, block: JobBlock) -> bytes:
+        """Return the body of a block, still packed. Raises BlockLost."""
+        query = (
+            select(jobs.c.body)
+            .join_from(jobs, streams, streams.c.id == jobs.c.stream_id)
+            .where(streams.c.name == self.log.stream, jobs.c.number == block.number)
+        )
+        with self.log.store.read_transaction() as connection:
+            body: bytes | None = connection.scalar(query)
+        if body is None or _block_number(body) != block.number:
+            raise BlockLost
+        return body
 
-    def replace_on_next_save(self) -> None:
-        self._count = self._sum = 0
-
-    def save(self, position: int, chain_hash: bytes, body: bytes, new: Sequence[tuple[int, bytes]]) -> bool:
-        """Save a new checkpoint, and add the newly finished jobs, given as (last activity time, body).
-
-        False, and nothing is written, if another process has saved or pruned since `load`. Raises StoreError.
-        """
-        rows = [
-            {"number": number, "last_us": max(last, 0), "checksum": crc32(job), "body": job}
-            for number, (last, job) in enumerate(new, self._count + 1)
-        ]
-        count = self._count + len(new)
-        total = self._sum + sum(crc32(job) + max(last, 0) % _MODULUS for last, job in new)
-        body = zstandard.compress(body, ZSTD_LEVEL)
-        digest = self._checkpoint_digest(chain_hash, count, total, body)
-        with lock_stream_briefly(self._log) as connection:
-            stream_id = _stream_id(connection, self._log)
-            own = checkpoints.c.stream_id == stream_id
+    def save(self, report: CachedReport, new: Mapping[JobBlock, bytes]) -> None:
+        """Save `new` blocks, and the checkpoint unless the log begins elsewhere or has a later checkpoint."""
+        row = self.checkpoint_row(report)
+        with lock_stream_briefly(self.log) as connection:
+            stream_id = _stream_id(connection, self.log)
+            for block, body in new.items():
+                _delete_blocks(connection, stream_id, [block.number])
+                values = {"number": block.number, "last_us": block.last_us, "checksum": crc32(body)}
+                connection.execute(insert(jobs).values(stream_id=stream_id, body=body, **values))
             begins = connection.scalar(
                 select(beginnings.c.position).where(beginnings.c.stream_id == stream_id)
             )
-            stored = connection.scalar(select(checkpoints.c.digest).where(own))
-            if (begins or 0, stored) != (self._begins, self._seen):
-                return False
-            if rows:
-                _delete_job_rows(connection, stream_id, jobs.c.number.between(self._count + 1, count))
-                connection.execute(insert(jobs).values(stream_id=stream_id), rows)
-            connection.execute(delete(checkpoints).where(own))
-            row = {
-                "position": position,
-                "format": self._format,
-                "jobs": count,
-                "digest": digest,
-                "body": body,
-            }
-            connection.execute(insert(checkpoints).values(stream_id=stream_id, **row))
-        self._seen, self._count, self._sum = digest, count, total
-        return True
+            is_overtaken = self._read_valid_body(connection, after=report.position) is not None
+            if (begins or 0) == self.begins and not is_overtaken:
+                replace_checkpoint(connection, stream_id, row)
 
-    def _checkpoint_digest(self, chain_hash: bytes, count: int, total: int, body: bytes) -> bytes:
-        numbers = b"%d %d %d %d " % (self._format, self._begins, count, total)
-        return hashlib.sha256(chain_hash + numbers + body).digest()
+    def checkpoint_row(self, report: CachedReport) -> dict[str, int | bytes]:
+        body = zstandard.compress(msgspec.msgpack.encode(report), ZSTD_LEVEL)
+        return {
+            "position": report.position,
+            "format": self._format,
+            "jobs": len(report.blocks),
+            "digest": self._digest(report.chain_hash, body),
+            "body": body,
+        }
 
-
-def delete_unused_job_rows(log: EventLog) -> None:
-    """Delete the cached job rows that the current report checkpoint does not cover. Raises StoreError."""
-    while True:
-        with log.store.read_transaction() as connection:
-            stream_id = _stream_id(connection, log)
-            count = select(checkpoints.c.jobs).where(checkpoints.c.stream_id == stream_id).scalar_subquery()
-            unused = jobs.c.number > func.coalesce(count, 0)
-            last = connection.scalar(
-                select(func.max(jobs.c.number)).where(jobs.c.stream_id == stream_id, unused)
-            )
-        if last is None:
+    def delete_unused_blocks(self) -> None:
+        """Delete the blocks that the checkpoint does not list, in short transactions."""
+        with self.log.store.read_transaction() as connection:
+            stream_id = _stream_id(connection, self.log)
+            stored = set(connection.scalars(select(jobs.c.number).where(jobs.c.stream_id == stream_id)))
+        report = self.load()
+        if self.log.position_before_start() != self.begins:
             return
-        with lock_stream_briefly(log) as connection:
-            _delete_job_rows(connection, stream_id, unused & (jobs.c.number > last - PAGE))
+        unused = sorted(stored - {block.number for block in (report.blocks if report else ())})
+        for first in range(0, len(unused), _DELETED_AT_ONCE):
+            with lock_stream_briefly(self.log) as connection:
+                _delete_blocks(connection, stream_id, unused[first : first + _DELETED_AT_ONCE])
+
+    def _read_valid_body(self, connection: Connection, *, after: int) -> bytes | None:
+        stream_id = _stream_id(connection, self.log)
+        query = (
+            select(checkpoints.c.digest, checkpoints.c.body, events.c.hash)
+            .join_from(checkpoints, events, events.c.position == checkpoints.c.position)
+            .where(checkpoints.c.stream_id == stream_id, events.c.stream_id == stream_id)
+            .where(checkpoints.c.format == self._format, checkpoints.c.position > after)
+        )
+        saved = connection.execute(query).first()
+        if saved is None or saved.digest != self._digest(saved.hash, saved.body):
+            return None
+        return bytes(saved.body)
+
+    def _digest(self, chain_hash: bytes, body: bytes) -> bytes:
+        return hashlib.sha256(chain_hash + b"%d %d " % (self._format, self.begins) + body).digest()
+
+
+def pack_block(content: bytes, *, last_us: int, longest_wait_us: int) -> tuple[JobBlock, bytes]:
+    body = zstandard.compress(content, ZSTD_LEVEL)
+    return JobBlock(_block_number(body), last_us, longest_wait_us), body
+
+
+def unpack_block(body: bytes) -> bytes:
+    return zstandard.decompress(body)
+
+
+def replace_checkpoint(connection: Connection, stream_id: int, row: Mapping[str, int | bytes] | None) -> None:
+    """Replace the checkpoint by a `ReportCache.checkpoint_row`; None only deletes it."""
+    connection.execute(delete(checkpoints).where(checkpoints.c.stream_id == stream_id))
+    if row is not None:
+        connection.execute(insert(checkpoints).values(stream_id=stream_id, **row))
+
+
+def _block_number(body: bytes) -> int:
+    return int.from_bytes(hashlib.sha256(body).digest()[:8]) >> 1
 
 
 def _stream_id(connection: Connection, log: EventLog) -> int:
     return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
 
 
-def _chain_hash_at(connection: Connection, stream_id: int, position: int) -> bytes:
-    query = select(events.c.hash).where(events.c.stream_id == stream_id, events.c.position == position)
-    return connection.scalar(query) or b""
-
-
-def _delete_job_rows(connection: Connection, stream_id: int, which: ColumnElement[bool]) -> None:
-    connection.execute(delete(jobs).where(jobs.c.stream_id == stream_id, which))
+def _delete_blocks(connection: Connection, stream_id: int, numbers: Sequence[int]) -> None:
+    connection.execute(delete(jobs).where(jobs.c.stream_id == stream_id, jobs.c.number.in_(numbers)))

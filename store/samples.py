@@ -26,6 +26,7 @@ class TimelineSampleCache:
         self._store = store
         self._stream = stream
         self._format = format
+        self.is_read_only = store.read_only
 
     def save(self, new: Iterable[Sample]) -> None:
         """Save the `new` samples, replacing those at the same positions. Skips positions without an event.

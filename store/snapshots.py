@@ -13,6 +13,7 @@ So any past state costs a fold of little more than `spacing` events, and a long 
 """
 
 import hashlib
+from collections.abc import Callable
 from typing import Final
 
 import msgspec
@@ -129,6 +130,21 @@ class Snapshots:
         if fault is not None:
             return None, fault
         return zstandard.ZstdDecompressor().decompress(row.body), None
+
+    def delete_invalid(self, stop: Callable[[], bool]) -> int:
+        """Delete outdated and damaged snapshots until `stop` returns True; return how many there were."""
+        deleted = 0
+        for position in self.positions():
+            if stop():
+                break
+            with self._store.read_transaction() as connection:
+                stream_id = self._stream_id(connection) or 0
+                row = connection.execute(_snapshot_query(stream_id, position)).one_or_none()
+            if row is not None and self._find_why_invalid(row) is not None:
+                with self._store.write_transaction() as connection:
+                    self._delete(connection, stream_id, [position])
+                deleted += 1
+        return deleted
 
     def positions(self) -> list[int]:
         """The positions of all snapshots, valid or not, newest first."""

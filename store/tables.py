@@ -124,7 +124,7 @@ report_jobs = Table(
     "report_jobs",
     metadata,
     Column("stream_id", Integer, primary_key=True, autoincrement=False),
-    Column("number", BigInteger, primary_key=True, autoincrement=False),  # 1, 2, 3 … in order of saving
+    Column("number", BigInteger, primary_key=True, autoincrement=False),  # from the hash of the body
     Column("last_us", BigInteger, nullable=False),  # the latest time in the body
     Column("checksum", BigInteger, nullable=False),  # CRC-32 of the body
     Column("body", LargeBinary, nullable=False),
@@ -137,7 +137,7 @@ report_checkpoints = Table(
     Column("stream_id", Integer, primary_key=True, autoincrement=False),
     Column("position", BigInteger, nullable=False),  # of the last event that was folded
     Column("format", Integer, nullable=False),  # of what is in the bodies, the caller's number
-    Column("jobs", BigInteger, nullable=False),  # the number of its last row in `report_jobs`
+    Column("jobs", BigInteger, nullable=False),  # the number of its blocks in `report_jobs`
     Column("digest", LargeBinary, nullable=False),  # of the chain hash and more, see store.report_cache
     Column("body", LargeBinary, nullable=False),  # zstd
 )

@@ -93,7 +93,7 @@ def require_empty_cluster_log(settings: Settings) -> None:
 
 def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import open_configured_store, save_snapshots_or_warn
+    from ganger.cli.open_cluster import build_caches_or_warn, open_configured_store
     from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines
@@ -107,8 +107,8 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     with (
         open_archive(path, "r") as source,
         open_configured_store(settings, create=True) as store,
-        progress_bar("importing") as bar,
     ):
-        head = import_log(store, settings.cluster, read_lines(source), progress=bar)
-        save_snapshots_or_warn(store, [settings.cluster])
+        with progress_bar("importing") as bar:
+            head = import_log(store, settings.cluster, read_lines(source), progress=bar)
+        build_caches_or_warn(store, [settings.cluster])
     return head

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ganger.cli.console import print_note
+from ganger.cli.console import print_note, progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
@@ -15,7 +15,6 @@ from ganger.store.errors import StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
-from ganger.worker.folded_log import save_missing_snapshots
 
 
 @contextmanager
@@ -103,13 +102,18 @@ def may_write_caches(settings: Settings) -> bool:
         return False
 
 
-def save_snapshots_or_warn(store: Store, names: Iterable[str]) -> None:
-    """Save the missing state snapshots of the named clusters. They are a cache, so a failure only warns."""
+def build_caches_or_warn(store: Store, names: Iterable[str]) -> None:
+    """Build the caches of the named clusters. Answers do not need them, so a failure only warns."""
+    from ganger.report.caches import build_caches
+
     for name in names:
         try:
-            save_missing_snapshots(EventLog(store, name))
+            with progress_bar(f"building the caches of {name}") as bar:
+                notes = build_caches(store, name, bar)
         except GangerError as error:
-            print_note(f"snapshots of cluster {name!r} were not saved: {error}")
+            notes = [f"the caches of cluster {name!r} were not built: {error}"]
+        for note in notes:
+            print_note(note)
 
 
 def check_cluster_name(name: str) -> None:
@@ -151,4 +155,4 @@ def create_cluster_atomically(settings: Settings, clock: "Clock") -> "Iterator[C
         archive.seek(0)
         with open_configured_store(settings, create=True) as store:
             import_log(store, settings.cluster, archive)
-            save_snapshots_or_warn(store, [settings.cluster])
+            build_caches_or_warn(store, [settings.cluster])

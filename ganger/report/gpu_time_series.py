@@ -10,7 +10,6 @@ The sums are those of all namespaces, so they are not for users who see only som
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from itertools import accumulate, chain, pairwise
 from typing import Final, NamedTuple
 
@@ -20,19 +19,12 @@ from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.kube.wording import guessed_gpu_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
-from ganger.report.projection import build_projection
+from ganger.report.projection import build_projection, estimate_projection_cost
 from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, capacity_steps_with_periods
-from ganger.report.tracker import FORMAT
-from ganger.store.errors import StoreError
-from ganger.store.report_cache import ReportCache
 from ganger.worker.cluster import Cluster
-from ganger.worker.listed_cluster import ListedCluster
 
 MAX_PROJECTION_COST: Final = 10_000
 """Events to fold and Pods to load, together."""
-
-_ROWS_PER_EVENT: Final = 10
-"""So many rows of the cache are read in the time in which one event is folded."""
 
 NOT_COUNTED_NOTE: Final = (
     "GPU cards are not counted, since that takes long here. Claims, fractions and jobs without Pods are "
@@ -61,7 +53,7 @@ def add_gpu_counts_to_moments(
 ) -> MomentsWithGpus | None:
     """Add GPU counts to time-ordered timeline points; None if too slow, unless `is_asked` forces it."""
     times = [parse_rfc3339(each.time) for each in moments]
-    if not is_asked and _estimate_projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
+    if not is_asked and estimate_projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
         return None
     projection = build_projection(cluster, times[0], times[-1])
     allocatable = gpu_totals_at_times(capacity_periods(projection.capacity), times)
@@ -91,23 +83,6 @@ def _resources_with_guessed_share(projection: Projection, begin: int, end: int) 
     for names, periods in chain(of_nodes, of_jobs):
         if names and any(each.begin <= end and (each.end is None or each.end > begin) for each in periods):
             yield from names
-
-
-def _estimate_projection_cost(cluster: Cluster, since: int) -> int:
-    if isinstance(cluster, ListedCluster):
-        return cluster.position
-    log, pods = cluster.log, len(cluster.state.pods)
-    begins = log.position_before_start()
-    cache = ReportCache(log, begins=begins, format=FORMAT)
-    with suppress(StoreError):  # the projection then does without the cache
-        if pods <= MAX_PROJECTION_COST and (cached := cache.load(LATEST + 1)) is not None:
-            return (
-                log.head().position
-                - cached.position
-                + pods
-                + cache.estimate_job_count(since) // _ROWS_PER_EVENT
-            )
-    return log.head().position - begins + pods
 
 
 def gpu_totals_at_times(periods: Iterable[GpuPeriod], times: Sequence[int]) -> list[Gpus]:

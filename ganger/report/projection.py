@@ -1,19 +1,19 @@
 """Builds the job and capacity rows of reports, from the store's cache and the events since.
 
-The log is folded into a State of its own, so the cluster's lock is not needed. After every
-`CHECKPOINT_EVENTS` events, the jobs that are over go into the cache with a checkpoint. A first build that is
-killed goes on from there. A reader that cannot write, or that another process has overtaken, folds the same
-way and saves nothing.
+A process that cannot write keeps its fold (`cache_fold.py`) in memory, so that it folds no event twice.
 """
 
+import threading
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
 from itertools import accumulate
 from operator import attrgetter
 from typing import Final
+from weakref import WeakKeyDictionary
 
-import msgspec
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import find_unread_nodes
@@ -21,8 +21,6 @@ from ganger.domain.describing.stop_words import count_by_cause
 from ganger.domain.errors import Expired
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
@@ -32,30 +30,46 @@ from ganger.history.job_subjects import NAME_PREFIX_LENGTH
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import stops_of_job
 from ganger.history.timeline import DAY, window_from_log_start_to_now
+from ganger.report.cache_fold import (
+    BLOCK_JOBS,
+    CacheFold,
+    events_until_stopped,
+    latest_time_in_row,
+    report_cache_of,
+)
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
-from ganger.report.tracker import FORMAT, JobTracker
+from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
-from ganger.store.log import EventLog
-from ganger.store.report_cache import CachedReport, ReportCache
+from ganger.store.report_cache import BlockLost
 from ganger.worker.cluster import Cluster
-from ganger.worker.folded_log import first_state
 from ganger.worker.listed_cluster import ListedCluster
 
-CHECKPOINT_EVENTS: Final = 20_000
-"""Events between two checkpoints. Writing the jobs that end in so many takes some hundredths of a second."""
+MAX_UNSAVED_BYTES: Final = 128 * 2**20
+"""The most memory for finished jobs that a process cannot store. A job takes less than 100 bytes."""
 
-_ROWS_AT_ONCE: Final = 20_000
-"""Rows of the cache that are decoded without a look at the time."""
+_RESUME_EVENTS: Final = 5_000
+"""Loading the stored checkpoint is quicker than folding so many events."""
+
+_BLOCKS_AT_ONCE: Final = 100
+"""Blocks of the cache that are decoded without a look at the time."""
+
+_ROWS_PER_EVENT: Final = 10
+"""So many rows of the cache are read in the time in which one event is folded."""
 
 DELETED_JOBS_NOTE: Final = (
     "Only what the cluster still has is counted: deleted jobs and deleted Pods are missing."
 )
 
-_encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer
-_decode_job = msgspec.json.Decoder(JobRow).decode
-_decode_capacity = msgspec.json.Decoder(list[CapacityStep]).decode
-
 _Folded = tuple[list[JobRow], list[CapacityStep]]
+
+
+@dataclass
+class _FoldInMemory:
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    fold: CacheFold | None = None
+
+
+_FOLDS: Final[WeakKeyDictionary[Cluster, _FoldInMemory]] = WeakKeyDictionary()
 
 
 class ProjectionStopped(Exception):
@@ -136,112 +150,81 @@ def _with_stops_of_deleted_pods(cluster: Cluster, jobs: Iterable[JobRow]) -> Ite
 
 def _rows_from_in_memory_log(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
     tracker = JobTracker(cluster, State())
-    tracker.fold_events(_events_until_stopped(stop, map(cluster.event, range(1, cluster.position + 1))))
+    tracker.fold_events(events_until_stopped(stop, map(cluster.event, range(1, cluster.position + 1))))
     if tracker.state.position < cluster.position:
         raise ProjectionStopped
     closed, capacity = tracker.pop_closed_rows()
     return closed + tracker.rows_of_open_jobs(), capacity
 
 
+def estimate_projection_cost(cluster: Cluster, since: int) -> int:
+    """Estimate the work of `build_projection` from the stored cache, in events to fold and Pods to load."""
+    if isinstance(cluster, ListedCluster):
+        return cluster.position
+    cache = report_cache_of(cluster.log)
+    whole_cost = cluster.log.head().position + len(cluster.state.pods)
+    with suppress(StoreError):  # the projection then does without the cache
+        if (cached := cache.load()) is not None:
+            rows = BLOCK_JOBS * sum(block.last_us >= since for block in cached.blocks)
+            return whole_cost - cached.position + rows // _ROWS_PER_EVENT
+    return whole_cost - cache.begins
+
+
 def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
-    while True:
-        begins = cluster.log.position_before_start()
-        try:
-            return _rows_from_cache_and_new_events(cluster, begins, since, stop)
-        except Expired:
-            if cluster.log.position_before_start() == begins:  # else it was pruned meanwhile
-                raise
-
-
-def _rows_from_cache_and_new_events(
-    cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]
-) -> _Folded:
-    log = cluster.log
-    cache, may_save = ReportCache(log, begins=begins, format=FORMAT), not log.store.read_only
-    try:
-        cached = cache.load(since)
-    except StoreError as error:  # as for a role without rights on these tables
-        cached, may_save = None, False
-        _add_cluster_note_once(cluster, f"the cache of reports was not read: {error}")
-    resumed = None if cached is None else _resume_from_cache(cluster, cached, stop)
-    if resumed is None:
-        cache.replace_on_next_save()
-    tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
-    state, head = tracker.state, log.head().position
-    while True:
-        before = state.position
-        tracker.fold_events(
-            _events_until_stopped(stop, _read_events(log, before, min(before + CHECKPOINT_EVENTS, head)))
-        )
-        closed, new_steps = tracker.pop_closed_rows()
-        jobs += (each for each in closed if _latest_time_in_row(each) >= since)
-        capacity += new_steps
-        if may_save and state.position > before:
-            may_save = _save_checkpoint(
-                cluster,
-                cache,
-                state.position,
-                _encode(capacity) + b"\n" + tracker.serialize_checkpoint(),
-                closed,
-            )
-        if state.position >= head:
-            return jobs + tracker.rows_of_open_jobs(), capacity
+    memory = _FOLDS.setdefault(cluster, _FoldInMemory())
+    while not memory.lock.acquire(timeout=0.05):
         if stop():
             raise ProjectionStopped
-
-
-def _events_until_stopped(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]:
-    """Yield events until `stop()` returns True, but at least one, so that each call makes progress."""
-    for event in events:
-        yield event
-        if stop():
-            return
-
-
-def _resume_from_cache(
-    cluster: Cluster, cached: CachedReport, stop: Callable[[], bool]
-) -> tuple[JobTracker, list[JobRow], list[CapacityStep]] | None:
-    """Restore the job tracker and its job and capacity rows from the cache; None if it cannot be decoded."""
-    steps, _, saved = cached.body.partition(b"\n")
     try:
-        tracker = JobTracker(cluster, cluster.state_at(cached.position), saved)
-        jobs: list[JobRow] = []
-        for first in range(0, len(cached.jobs), _ROWS_AT_ONCE):
-            if first and stop():
-                raise ProjectionStopped
-            jobs += map(_decode_job, cached.jobs[first : first + _ROWS_AT_ONCE])
-        return tracker, jobs, _decode_capacity(steps)
-    except msgspec.DecodeError:
-        return None
+        is_damaged = False
+        while True:
+            cache = report_cache_of(cluster.log)
+            try:
+                fold = CacheFold(cluster, cache) if is_damaged else _furthest_fold(cluster, memory.fold)
+                _advance_and_remember(cluster, fold, memory, stop)
+                return _rows_of_fold(fold, since, stop)
+            except Expired:
+                if cluster.log.position_before_start() == cache.begins:  # else it was pruned meanwhile
+                    raise
+            except BlockLost:
+                is_damaged = cluster.log.position_before_start() == cache.begins
+    finally:
+        memory.lock.release()
 
 
-def _read_events(log: EventLog, after: int, until: int) -> Iterator[Event]:
-    return (EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, until))
+def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
+    """Return the fold in memory, unless it is of another log, or far behind the stored checkpoint."""
+    log = cluster.log
+    if remembered is None or (remembered.cache.log, remembered.cache.begins) != (
+        log,
+        log.position_before_start(),
+    ):
+        return CacheFold.resume(cluster)
+    with suppress(StoreError):  # `resume` has left a note
+        if remembered.cache.position() > remembered.position + _RESUME_EVENTS and remembered.cache.load():
+            return CacheFold.resume(cluster)
+    return remembered
 
 
-def _save_checkpoint(
-    cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]
-) -> bool:
-    """Save the tracker's state and the finished jobs in the report cache; return whether that worked."""
-    try:
-        last = cluster.log.get(position)
-        cluster.log.head()  # raises if `last` is of another history than what was folded
-        rows = [(_latest_time_in_row(each), _encode(each)) for each in closed]
-        return last is not None and cache.save(position, last.hash, body, rows)
-    except StoreError as error:
-        _add_cluster_note_once(cluster, f"the cache of reports was not saved: {error}")
-        return False
+def _advance_and_remember(
+    cluster: Cluster, fold: CacheFold, memory: _FoldInMemory, stop: Callable[[], bool]
+) -> None:
+    memory.fold = None  # an error leaves it half changed
+    is_complete = fold.advance(cluster, stop)
+    if not fold.may_save and sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
+        memory.fold = fold
+    if not is_complete:
+        raise ProjectionStopped
 
 
-def _add_cluster_note_once(cluster: Cluster, text: str) -> None:
-    if text not in cluster.notes:
-        cluster.notes.append(text)
-
-
-def _latest_time_in_row(job: JobRow) -> int:
-    """Return a finished job's latest timestamp. Reports that begin after it can skip the job."""
-    ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
-    return max(job.created, job.ended or 0, *ends, *job.preempted)
+def _rows_of_fold(fold: CacheFold, since: int, stop: Callable[[], bool]) -> _Folded:
+    finished = list(fold.results.closed)
+    for count, block in enumerate((each for each in fold.blocks if each.last_us >= since), 1):
+        if count % _BLOCKS_AT_ONCE == 0 and stop():
+            raise ProjectionStopped
+        finished += fold.jobs_in(block)
+    jobs = [job for job in finished if job.created >= since or latest_time_in_row(job) >= since]
+    return jobs + fold.tracker.rows_of_open_jobs(), list(fold.results.capacity)
 
 
 # A claim that several Pods use counts once: at each time, its GPUs are divided equally among those Pods.

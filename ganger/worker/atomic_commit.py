@@ -177,7 +177,7 @@ class CommittingLog(FoldedLog):
         folding = False
 
         def catch_up() -> list[AppendedBatch]:
-            events.extend(self._read_events(start_position))
+            events.extend(self.read_events(start_position))
             self._fold(events)
             results[:], admitted[:] = admit_again()
             return [each.batch for each in admitted]

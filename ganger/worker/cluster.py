@@ -51,8 +51,9 @@ class Cluster(CommittingLog, ObjectViews):
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
         samples: "TimelineSampleCache | None" = None,
+        is_lazy: bool = False,
     ) -> None:
-        super().__init__(log, snapshots, clock=clock, samples=samples)
+        super().__init__(log, snapshots, clock=clock, samples=samples, is_lazy=is_lazy)
         self._new_uid = new_uid
 
     @classmethod

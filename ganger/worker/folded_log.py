@@ -55,7 +55,9 @@ class FoldedLog:
         *,
         clock: Clock,
         samples: "TimelineSampleCache | None" = None,
+        is_lazy: bool = False,
     ) -> None:
+        """Fold the log up to its head; with `is_lazy`, only when `state` is first read."""
         self.log = log
         self.clock = clock
         self.lock = FairLock()
@@ -73,10 +75,11 @@ class FoldedLog:
         self._snapshots = snapshots
         self._is_snapshot_due = False
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
-        self._state: State | None = self._state_at_or_after(log.head().position)
-        self.clock.advance_to(self._state.at)
-        self._reload_position = 0
+        self._state: State | None = None
+        self._reload_position = log.head().position
         """While the State is dropped: the log position for which it will be computed again."""
+        if not is_lazy:
+            self.clock.advance_to(self.state.at)
 
     def listen(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
         """Call `listener` with the State and the new events each time there are new events."""
@@ -116,7 +119,7 @@ class FoldedLog:
         """Apply the log's new events to the State, and return them. Reloads if the store was rolled back."""
         with self.lock:
             try:
-                events = list(self._read_events(self.state.position))
+                events = list(self.read_events(self.state.position))
             except Expired:  # the log was pruned, or a window was written into the empty stream
                 self._drop_state(self.position)
                 return self.refresh()
@@ -163,7 +166,7 @@ class FoldedLog:
         """Fold the caller's past `state` up to `position`, or load a new State if that is faster."""
         if position - state.position > 2 * snapshot_interval(state):
             return self.state_at(position)
-        return fold(state, self._read_events(state.position, position))
+        return fold(state, self.read_events(state.position, position))
 
     def event(self, position: int) -> Event:
         """The event at `position`. Raises Expired if there is none."""
@@ -177,7 +180,7 @@ class FoldedLog:
         stored = self.log.events_at_positions(list(positions))
         return {each.position: EVENT_READER.decode_event(each.type, each.line) for each in stored}
 
-    def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
+    def read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         if after == 0 and (begins := self.log.position_before_start()):
             raise before_log_start_error(0, begins)
         return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
@@ -210,9 +213,9 @@ class FoldedLog:
             self._is_snapshot_due |= before // every != self.state.position // every
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
-            self._save_snapshot(self.state)
+            self.save_snapshot(self.state)
 
-    def _save_snapshot(self, state: State) -> None:
+    def save_snapshot(self, state: State) -> None:
         """Save a snapshot of `state`, unless the store cannot be written."""
         if self._snapshots is None or self.log.store.read_only:
             return
@@ -241,10 +244,10 @@ class FoldedLog:
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
-            fold(state, sample_while_folding(state, self._read_events(state.position, waypoint), counted))
-            self._save_snapshot(state)
+            fold(state, sample_while_folding(state, self.read_events(state.position, waypoint), counted))
+            self.save_snapshot(state)
             self.past_totals.save_samples(counted)
-        return fold(state, self._read_events(state.position, position))
+        return fold(state, self.read_events(state.position, position))
 
     def _load_snapshot_up_to(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""
@@ -286,22 +289,3 @@ def snapshot_interval(state: State) -> int:
     """
     size = len(state.pods) + len(state.node_records) + 2 * len(state.queue.entities)
     return SNAPSHOT_EVERY * min(1 + size // SMALL_CLUSTER_SIZE, MAX_SNAPSHOT_FACTOR)
-
-
-def save_missing_snapshots(log: EventLog) -> None:
-    """Save State snapshots after the newest usable one. Raises CorruptLog, Expired and StoreError.
-
-    An imported or restored log, or one from another version, has no snapshots. Read-only commands save none,
-    so each would replay the whole log.
-    """
-    from ganger.store.snapshots import Snapshots
-
-    snapshots = Snapshots(log.store, log.stream, format=FORMAT)
-    newest, head = snapshots.load().snapshot, log.head().position
-    state = first_state(log) if newest is None else decode_state(newest.body)
-    while (due := state.position + snapshot_interval(state)) <= head:
-        state = fold(
-            state, (EVENT_READER.decode_event(each.type, each.line) for each in log.read(state.position, due))
-        )
-        if (last := log.get(due)) is not None:
-            snapshots.save(due, last.hash, encode_state(state))

@@ -167,7 +167,7 @@ class ListedCluster(Cluster):
         others = [each for each in positions if each not in found]
         return found | super().events_at(others) if others else found
 
-    def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
+    def read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])
 
     def _load_snapshot_up_to(self, position: int) -> State:

@@ -5,6 +5,8 @@ events of that day. So whenever a round time, a multiple of SAMPLE_INTERVAL_US, 
 State between them is counted before the second event changes it.
 """
 
+import threading
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -25,7 +27,10 @@ SAMPLE_INTERVAL_US: Final = 300 * SECOND
 
 MIN_EVENTS_PER_SAMPLE: Final = 250
 """The fewest events between two samples, so that a simulation of quiet years does not mostly count totals.
-To fold so few events again takes some milliseconds."""
+To fold so few events again takes some milliseconds. A real cluster is sampled after any event."""
+
+MAX_SAMPLES_IN_MEMORY: Final = 30_000
+"""Samples that a process keeps if it cannot store them: those of 100 days, in about 20 MB."""
 
 TOTALS_FORMAT: Final = 3
 """The version of the encoded totals."""
@@ -54,7 +59,7 @@ def sample_while_folding(
     due = _next_sample_time(state.at)
     for event in events:
         if event.at > due:
-            if state.position >= last + MIN_EVENTS_PER_SAMPLE:
+            if state.observed is not None or state.position >= last + MIN_EVENTS_PER_SAMPLE:
                 last = state.position
                 counted.append(TotalsBetween(last, state.at, event.at, totals_of(state)))
             due = _next_sample_time(event.at)
@@ -73,6 +78,8 @@ class PastTotals:
         self._samples = samples
         self._new: list[TotalsBetween] = []
         self._last = 0
+        self._in_memory: OrderedDict[int, Sample] = OrderedDict()
+        self._memory_lock = threading.Lock()
 
     def sample_during_fold(self, state: State, events: Iterable[Event]) -> Iterable[Event]:
         """Pass events through while sampling the State's totals. `save_pending` stores the samples."""
@@ -92,15 +99,29 @@ class PastTotals:
         self._new.clear()
 
     def save_samples(self, counted: Iterable[TotalsBetween]) -> None:
-        """Write samples to the cache, ignoring store errors."""
+        """Write samples to the cache, or keep them in memory if the store cannot be written."""
         if self._samples is None:
             return
+        new = [Sample(each.position, each.at, each.next_at, _encode(each.totals)) for each in counted]
+        if self._samples.is_read_only:
+            self._keep_in_memory(new)
+            return
         try:
-            self._samples.save(
-                Sample(each.position, each.at, each.next_at, _encode(each.totals)) for each in counted
-            )
+            self._samples.save(new)
         except StoreError:
-            return  # they are a cache
+            self._keep_in_memory(new)
+
+    def _keep_in_memory(self, samples: Iterable[Sample]) -> None:
+        with self._memory_lock:
+            self._in_memory.update((each.position, each) for each in samples)
+            while len(self._in_memory) > MAX_SAMPLES_IN_MEMORY:
+                self._in_memory.popitem(last=False)
+
+    def count_stored(self, first: int, last: int) -> int:
+        """Count the valid samples of round times that the store has at positions from `first` to `last`."""
+        if self._samples is None:
+            return 0
+        return len(self._samples.load(first, last, every=SAMPLE_INTERVAL_US))
 
     def load_samples(self, first: int, last: int, *, every: int) -> list[TotalsBetween]:
         """Load the stored totals at positions from `first` to `last`, in order.
@@ -109,7 +130,14 @@ class PastTotals:
         """
         if self._samples is None:
             return []
+        with self._memory_lock:
+            by_position = {
+                position: each
+                for position, each in self._in_memory.items()
+                if first <= position <= last and each.at <= (each.next_at - 1) // every * every
+            }
+        by_position |= {each.position: each for each in self._samples.load(first, last, every=every)}
         return [
-            TotalsBetween(each.position, each.at, each.next_at, _decode(each.body))
-            for each in self._samples.load(first, last, every=every)
+            TotalsBetween(position, each.at, each.next_at, _decode(each.body))
+            for position, each in sorted(by_position.items())
         ]

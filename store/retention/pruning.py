@@ -6,7 +6,7 @@ transactions. The log is valid after each of them, so a sweep that was killed on
 one.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, TypeVar
 
 from sqlalchemy import Column, Connection, bindparam, delete, exists, func, select, update
@@ -19,13 +19,12 @@ from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
-from ganger.store.report_cache import delete_unused_job_rows
+from ganger.store.report_cache import replace_checkpoint
 from ganger.store.tables import (
     beginnings,
     events,
     idempotency,
     objects,
-    report_checkpoints,
     samples,
     snapshots,
     streams,
@@ -42,9 +41,17 @@ OLD_SPACING: Final = 20_000
 """Of older snapshots, one stays for so many events. Folding them takes less than a second."""
 
 
-def move_log_start(log: EventLog, start: LogStart, carried: Sequence[int], *, expected: int) -> None:
+def move_log_start(
+    log: EventLog,
+    start: LogStart,
+    carried: Sequence[int],
+    *,
+    expected: int,
+    checkpoint: Mapping[str, int | bytes] | None = None,
+) -> None:
     """Advance the log's start, retaining the older events at the sorted positions in `carried`.
 
+    `checkpoint` is that of the reports of the shorter log, and takes effect in the same transaction.
     Raises StoreLocked, and changes nothing, if another process has moved the start away from `expected`.
     """
     start_hash, checksums = chained_hash(GENESIS, start.line), {}
@@ -61,7 +68,7 @@ def move_log_start(log: EventLog, start: LogStart, carried: Sequence[int], *, ex
             raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
         connection.execute(delete(beginnings).where(own))
         write_log_start(connection, stream_id, start, start_hash, checksums)
-        connection.execute(delete(report_checkpoints).where(report_checkpoints.c.stream_id == stream_id))
+        replace_checkpoint(connection, stream_id, checkpoint)
 
 
 def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
@@ -73,7 +80,6 @@ def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
     if carried is not None:
         rows.delete_old_rows_of_table(idempotency.c.key, position=idempotency.c.last)
         rows.delete_old_rows_of_table(samples.c.position, position=samples.c.position)
-        delete_unused_job_rows(log)
         for page in rows.event_position_pages():
             rows.delete_events([position for position in page if position not in carried])
             if progress is not None:

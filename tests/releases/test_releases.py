@@ -17,13 +17,12 @@ from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observer
+from ganger.report.cache_fold import report_cache_of
 from ganger.report.projection import build_projection
-from ganger.report.tracker import FORMAT
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
 from ganger.store.recorder_pages import RecorderResumeState
-from ganger.store.report_cache import ReportCache
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -295,10 +294,7 @@ def test_old_store_has_same_report_data_before_and_after_db_upgrade(ganger, rele
     def projections():
         with closing(open_store("ganger.db", create=False, read_only=True)) as store:
             opened = [Cluster.open(store, name, clock=VirtualClock(0)) for name in clusters(release)]
-            caches = [
-                ReportCache(each.log, begins=each.log.position_before_start(), format=FORMAT)
-                for each in opened
-            ]
+            caches = [report_cache_of(each.log) for each in opened]
             return [build_projection(each) for each in opened], {each.load() is not None for each in caches}
 
     unpack(release)

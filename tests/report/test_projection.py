@@ -18,14 +18,15 @@ from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline
 from ganger.replay.exporting.retention import prune
-from ganger.report import projection
+from ganger.report import cache_fold, projection
+from ganger.report.cache_fold import report_cache_of
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.store.report_cache import ReportCache
+from ganger.store.report_cache import BlockLost, CachedReport, ReportCache
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
@@ -49,7 +50,8 @@ def batches(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def many_checkpoints(monkeypatch):
-    monkeypatch.setattr(projection, "CHECKPOINT_EVENTS", 90)
+    monkeypatch.setattr(cache_fold, "CHECKPOINT_EVENTS", 90)
+    monkeypatch.setattr(cache_fold, "BLOCK_JOBS", 1)
 
 
 def events_of(log):
@@ -77,7 +79,29 @@ def assert_equals_full_fold(cluster):
 
 
 def load_cache(log):
-    return ReportCache(log, begins=log.position_before_start(), format=projection.FORMAT).load()
+    """Return the checkpoint if it is valid, with all its blocks."""
+    cache = report_cache_of(log)
+    saved = cache.load()
+    try:
+        for block in saved.blocks if saved else ():
+            cache.read_block(block)
+    except BlockLost:
+        return None
+    return saved
+
+
+@pytest.fixture
+def folded_positions(monkeypatch):
+    """The positions of the events that the fold of the caches has read."""
+    positions, until_stopped = [], cache_fold.events_until_stopped
+
+    def count_events(stop, events):
+        for event in until_stopped(stop, events):
+            positions.append(event.position)
+            yield event
+
+    monkeypatch.setattr(cache_fold, "events_until_stopped", count_events)
+    return positions
 
 
 def execute_sql(store, statement):
@@ -103,14 +127,14 @@ def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, ba
 
 
 @pytest.mark.slow
-def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store, batches, monkeypatch):
+def test_cached_projection_folds_only_new_events_and_skips_old_jobs(sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches[:-1])
     build_projection(open_cluster(log))
     log.append_all(batches[-1:])
-    monkeypatch.setattr(projection, "first_state", None)
     assert len(build_projection(open_cluster(log), batches[-1].at).jobs) < len(
         assert_equals_full_fold(open_cluster(log)).jobs
     )
+    assert folded_positions == list(range(1, log.head().position + 1))
 
 
 @pytest.mark.slow
@@ -118,9 +142,9 @@ def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
     cluster = open_cluster(filled_log(store, batches[: len(batches) // 2]))
     expected = build_projection(cluster)
     for damage in (
-        "UPDATE report_jobs SET body = (SELECT body FROM report_jobs WHERE number = 1)",
-        "UPDATE report_jobs SET last_us = 0 WHERE number = 2",
-        "DELETE FROM report_jobs WHERE number = 2",
+        "UPDATE report_jobs SET body = (SELECT body FROM report_jobs ORDER BY number LIMIT 1)",
+        "UPDATE report_jobs SET number = -number",
+        "DELETE FROM report_jobs WHERE number = (SELECT max(number) FROM report_jobs)",
         "UPDATE report_checkpoints SET body = digest",
         "UPDATE report_checkpoints SET position = position - 1",
         "UPDATE report_checkpoints SET format = format + 1",
@@ -135,9 +159,10 @@ def test_corrupted_report_cache_is_rejected_and_rebuilt(store, batches):
 @pytest.mark.slow
 def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
     log = filled_log(sqlite_store, batches)
-    assert ReportCache(log, begins=0, format=projection.FORMAT).save(*log.head()[:2], b"?", [(1, b"?")])
+    report_cache_of(log).save(CachedReport(*log.head()[:2], b"?", []), {})
+    assert load_cache(log).body == b"?"
     assert assert_equals_full_fold(open_cluster(log)) == assert_equals_full_fold(open_cluster(log))
-    assert b"?" not in load_cache(log).jobs
+    assert load_cache(log).body != b"?"
 
 
 @pytest.mark.slow
@@ -156,13 +181,14 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
 KILLED = """
 import os, signal, sys
 from sqlalchemy import event
-from ganger.report import projection
+from ganger.report import cache_fold, projection
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
 store, signals = open_store(sys.argv[1], create=False), iter([0, 0, 0, signal.SIGKILL])
-projection.CHECKPOINT_EVENTS = 90
+cache_fold.CHECKPOINT_EVENTS = 90
+cache_fold.BLOCK_JOBS = 1
 
 @event.listens_for(store.backend.writer, "before_cursor_execute")
 def between_jobs_and_checkpoint(connection, cursor, statement, *_):
@@ -188,11 +214,11 @@ def test_killed_cache_build_resumes_from_its_checkpoint(location, store, batches
 def test_concurrent_report_or_prune_leaves_projection_and_cache_correct(store, batches, monkeypatch, other):
     log, save = filled_log(store, batches), ReportCache.save
 
-    def overtaken(cache, position, *rest):
-        if position == 180:
+    def overtaken(cache, report, *rest):
+        if report.position == 180:
             monkeypatch.setattr(ReportCache, "save", save)
             other(open_cluster(log))
-        return save(cache, position, *rest)
+        return save(cache, report, *rest)
 
     monkeypatch.setattr(ReportCache, "save", overtaken)
     assert build_projection(open_cluster(log)) == assert_equals_full_fold(open_cluster(log))
@@ -218,7 +244,7 @@ def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_st
     cluster = open_cluster(log, now=log.head().at + 9_999 * SECOND)
     build_projection(cluster)
     prune(cluster, 300)
-    assert execute_sql(sqlite_store, "DELETE FROM report_jobs") == 0
+    assert execute_sql(sqlite_store, "DELETE FROM report_jobs") == len(report_cache_of(log).load().blocks)
     found = build_projection(cluster)
     assert (found.begin, found.end) == (log.head_before_start().at, log.head().at)
     assert found.notes == (

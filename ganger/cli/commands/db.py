@@ -14,7 +14,6 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.flags import hint_command
 
 if TYPE_CHECKING:
-    from ganger.store.engine import Store
     from ganger.store.files.backup import BackedUpCluster, IntactPart
     from ganger.store.log import EventLog
 
@@ -63,7 +62,7 @@ def restore(settings: Settings, file: Path) -> None:
     """
     from ganger.cli.archives import display_name_of, rereadable_path
     from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import open_configured_store, save_snapshots_or_warn
+    from ganger.cli.open_cluster import build_caches_or_warn, open_configured_store
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
@@ -79,10 +78,10 @@ def restore(settings: Settings, file: Path) -> None:
         with (
             open_configured_store(settings, create=True) as store,
             path.open("rb") as content,
-            progress_bar("restoring") as bar,
         ):
-            restored = restore_backup(store, content, progress=bar)
-            save_snapshots_or_warn(store, [each.name for each in restored])
+            with progress_bar("restoring") as bar:
+                restored = restore_backup(store, content, progress=bar)
+            build_caches_or_warn(store, [each.name for each in restored])
             where = store.where
     _print_log_heads_table(restored)
     print(f"restored {_cluster_count_text(restored)} into {where}")
@@ -126,8 +125,8 @@ def current(settings: Settings) -> int:
 @click.option("--schema-only", is_flag=True, help="Only upgrade the tables, and build no cache.")
 @pass_settings
 def upgrade(settings: Settings, schema_only: bool) -> None:
-    """Upgrade the schema of the store, or create it. Snapshots and the cache of reports are renewed."""
-    from ganger.cli.open_cluster import save_snapshots_or_warn
+    """Upgrade the schema of the store, or create it. Then build what its caches lack."""
+    from ganger.cli.open_cluster import build_caches_or_warn
     from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
 
@@ -136,26 +135,7 @@ def upgrade(settings: Settings, schema_only: bool) -> None:
     if schema_only:
         return
     with closing(open_store(settings.store, create=False)) as store:
-        save_snapshots_or_warn(store, stream_names(store))
-        for name in stream_names(store):
-            _save_report_cache(store, name)
-
-
-def _save_report_cache(store: "Store", name: str) -> None:
-    """Save the report cache for readers that cannot write. It is only a cache, so a failure is a note."""
-    from ganger.domain.errors import GangerError
-    from ganger.report.projection import build_projection
-    from ganger.worker.clocks import SystemClock
-    from ganger.worker.cluster import Cluster
-
-    try:
-        cluster = Cluster.open(store, name, clock=SystemClock())
-        build_projection(cluster, since=cluster.clock.now())
-    except GangerError as error:
-        print_note(f"the cache of reports of cluster {name!r} was not saved: {error}")
-        return
-    for each in cluster.notes:
-        print_note(each)
+        build_caches_or_warn(store, stream_names(store))
 
 
 def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":

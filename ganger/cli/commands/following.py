@@ -105,7 +105,7 @@ def run_recorder_until_signal(
     for option in ("host", "namespaces"):
         if metrics_port is None and options.is_option_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
-    with Shutdown() as ending, print_logs_as_notes("ganger.recorder"):
+    with Shutdown() as ending, print_logs_as_notes("ganger.recorder"), print_logs_as_notes("ganger.caches"):
         from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import (
             prepare_http_server,
@@ -115,6 +115,7 @@ def run_recorder_until_signal(
             use_one_malloc_arena,
         )
         from ganger.replay.exporting.retention import prune_in_background
+        from ganger.report.caches import fill_caches_in_background
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import resolve_cluster_access
 
@@ -136,6 +137,7 @@ def run_recorder_until_signal(
                     cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces
                 ),
                 nullcontext() if retain is None else prune_in_background(cluster, retain, print_note),
+                fill_caches_in_background(cluster.log.store, settings.cluster),
                 run_recorder_thread(recorder, ending),
             ):
                 if serve is not None:

@@ -212,7 +212,11 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
             at -= clock.now() - now_ignoring_forward_jumps(clock)
         until = moment.position - 1 if before.isdecimal() else log.position_at(at - 1)
         base, removed, carried = retention.prune(
-            cluster, until, dry_run=dry_run, progress=lambda done: bar(done, until)
+            cluster,
+            until,
+            dry_run=dry_run,
+            progress=lambda done: bar(done, until, title="pruning"),
+            fold_progress=lambda done, total: bar(done, total, title="building caches"),
         )
     print(f"removed {count_noun(removed, 'event')}{' (dry run)' if dry_run else ''}")
     if base.position:

@@ -13,8 +13,11 @@ from ganger.replay.exporting.log_window import (
     build_window_start,
     older_event_positions_needed,
 )
+from ganger.report.cache_fold import FORMAT, CacheFold, report_cache_of
+from ganger.report.caches import make_pacer
 from ganger.store.chain import LogHead
 from ganger.store.damage import remember_damage, require_no_damage_mark
+from ganger.store.report_cache import ReportCache
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
 from ganger.worker.clocks import now_ignoring_forward_jumps
@@ -35,12 +38,21 @@ class PruneResult(NamedTuple):
 
 
 def prune(
-    cluster: Cluster, until: int, *, dry_run: bool = False, progress: Progress | None = None
+    cluster: Cluster,
+    until: int,
+    *,
+    dry_run: bool = False,
+    progress: Progress | None = None,
+    stop: Callable[[], bool] = lambda: False,
+    fold_progress: Callable[[int, int], None] = lambda _done, _total: None,
 ) -> PruneResult:
     """Delete the events up to position `until`, except those about objects that still existed then.
 
     Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
     these events are damaged: the new beginning would hide that.
+
+    A job that began before the cut has another row in the reports of the shorter log. So if reports have a
+    cache, the remaining events are folded before the cut. Nothing is cut if `stop` ends that fold.
     """
     log = cluster.log
     require_no_damage_mark(log)
@@ -60,8 +72,19 @@ def prune(
     state = cluster.state_at(position)
     carried = older_event_positions_needed(log, state)
     if not dry_run:
-        move_log_start(log, build_window_start(state, head.hash), carried, expected=base.position)
+        cache = ReportCache(log, begins=position, format=FORMAT)
+        checkpoint = None
+        if report_cache_of(log).position() > base.position:
+            fold = CacheFold(cluster, cache)
+            for _ in range(2):  # the second run folds what was appended during the first
+                if not fold.advance(cluster, stop, fold_progress):
+                    return PruneResult(base, 0, count_events_up_to(log, base.position))
+            if fold.may_save:  # a full disk must not prevent the prune
+                checkpoint = cache.checkpoint_row(fold.checkpoint())
+        start = build_window_start(state, head.hash)
+        move_log_start(log, start, carried, expected=base.position, checkpoint=checkpoint)
         delete_pruned_rows(log, progress)
+        cache.delete_unused_blocks()
     return PruneResult(head, stored - len(carried), len(carried))
 
 
@@ -91,7 +114,9 @@ def _run_prune_loop(
     while not stop.wait(pause_s):
         try:
             pruned = prune(
-                cluster, cluster.log.position_at(now_ignoring_forward_jumps(cluster.clock) - retention_us)
+                cluster,
+                cluster.log.position_at(now_ignoring_forward_jumps(cluster.clock) - retention_us),
+                stop=make_pacer(stop),
             )
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)

@@ -1,0 +1,210 @@
+"""The one fold that fills the caches of a log: snapshots, the timeline's samples and the jobs of reports.
+
+It has a State of its own, so it needs no lock of the cluster. Its checkpoint is saved last, and so says up to
+which position all three caches are filled. A fold that was killed goes on from there. What a fold cannot
+save stays in its memory.
+"""
+
+from bisect import bisect_right
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from ganger.domain.errors import Expired
+from ganger.domain.kube.times import LATEST
+from ganger.domain.log.events import Event
+from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
+from ganger.domain.state.state import State
+from ganger.report.rows import CapacityStep, JobRow
+from ganger.report.tracker import JobTracker
+from ganger.store.errors import StoreError
+from ganger.store.log import EventLog
+from ganger.store.report_cache import CachedReport, JobBlock, ReportCache, pack_block, unpack_block
+from ganger.store.retention.pruning import OLD_SPACING, RECENT_EVENTS
+from ganger.store.snapshots import Snapshots
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import snapshot_interval
+from ganger.worker.past_totals import TOTALS_FORMAT, TotalsBetween, sample_while_folding
+
+FORMAT: Final = (STATE_FORMAT * 1_000 + TOTALS_FORMAT) * 1_000 + JobTracker.FORMAT
+"""The version of a checkpoint. If one of the three caches has a new format, the log is folded again."""
+
+CHECKPOINT_EVENTS: Final = 20_000
+"""Events between two checkpoints of a long fold."""
+
+BLOCK_JOBS: Final = 200
+"""Finished jobs that are stored together. They are decoded in about a millisecond."""
+
+_encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer
+_decode_jobs = msgspec.json.Decoder(list[JobRow]).decode
+
+
+class FoldResults(msgspec.Struct):
+    """The results of a fold besides its blocks. `closed` has the finished jobs that fill no block yet."""
+
+    closed: list[JobRow] = []
+    capacity: list[CapacityStep] = []
+    sample_count: int = 0
+    last_sample_position: int = 0
+
+
+class CacheFold:
+    """Folds a log from the checkpoint `saved`, or else from where `cache` begins. Raises Expired.
+
+    After an exception, the fold must not be used again. It does not refer to the cluster between calls, so
+    that it can be remembered for as long as the cluster lives.
+    """
+
+    def __init__(self, cluster: Cluster, cache: ReportCache, saved: CachedReport | None = None) -> None:
+        self.cache = cache
+        self.may_save = not cache.log.store.read_only
+        self.unsaved: dict[JobBlock, bytes] = {}
+        if saved is None:
+            self.blocks: list[JobBlock] = []
+            self.results = FoldResults()
+            self.tracker = JobTracker(cluster, cluster.state_at(cache.begins))
+        else:
+            results, _, tracked = saved.body.partition(b"\n")
+            self.blocks = list(saved.blocks)
+            self.results = msgspec.json.decode(results, type=FoldResults)
+            self.tracker = JobTracker(cluster, cluster.state_at(saved.position), tracked)
+
+    @classmethod
+    def resume(cls, cluster: Cluster) -> "CacheFold":
+        """Return the fold at the stored checkpoint, or at the log's start if there is no usable one."""
+        cache = report_cache_of(cluster.log)
+        try:
+            saved = cache.load()
+        except StoreError as error:  # as for a role without rights on these tables
+            fold = cls(cluster, cache)
+            fold._stop_saving(cluster, f"the cache of reports was not read: {error}")
+            return fold
+        with suppress(msgspec.DecodeError):
+            return cls(cluster, cache, saved)
+        return cls(cluster, cache)
+
+    @property
+    def position(self) -> int:
+        return self.tracker.state.position
+
+    def advance(
+        self,
+        cluster: Cluster,
+        stop: Callable[[], bool] = lambda: False,
+        progress: Callable[[int, int], None] = lambda _done, _total: None,
+    ) -> bool:
+        """Fold up to the log's present head; return False if `stop`, which follows each event, ended it.
+
+        A failure to save becomes a note of the cluster. Raises CorruptLog, Expired and StoreError.
+        """
+        log, begins = self.cache.log, self.cache.begins
+        head = log.head().position
+        snapshots = sorted(snapshots_of(log).positions()) if self.may_save else []
+        checkpoint_due = self.position + CHECKPOINT_EVENTS
+        while self.position < head:
+            spacing = snapshot_spacing(self.tracker.state, begins, age=head - self.position)
+            snapshot_due = (self.position // spacing + 1) * spacing
+            self._fold_until(cluster, min(snapshot_due, checkpoint_due, head), stop)
+            is_stopped = self.position < head and stop()
+            if self.may_save and self.position == snapshot_due:
+                near = bisect_right(snapshots, snapshot_due - spacing // 2)
+                if near == bisect_right(snapshots, snapshot_due + spacing // 2):
+                    cluster.save_snapshot(self.tracker.state)
+            if is_stopped or self.position in (checkpoint_due, head):
+                self._save_checkpoint(cluster)
+                checkpoint_due = self.position + CHECKPOINT_EVENTS
+            progress(self.position - begins, head - begins)
+            if is_stopped:
+                return False
+        return True
+
+    def jobs_in(self, block: JobBlock) -> list[JobRow]:
+        """Return the jobs of one of `blocks`. Raises BlockLost and StoreError."""
+        return _decode_jobs(unpack_block(self.unsaved.get(block) or self.cache.read_block(block)))
+
+    def checkpoint(self) -> CachedReport:
+        """Return what `resume` needs to go on from here. Raises Expired and StoreError."""
+        last = self.cache.log.get(self.position)
+        self.cache.log.head()  # raises if `last` is of another history than what was folded
+        if last is None:
+            raise Expired(f"there is no event at position {self.position}")
+        body = _encode(self.results) + b"\n" + self.tracker.serialize_checkpoint()
+        return CachedReport(self.position, last.hash, body, self.blocks)
+
+    def _fold_until(self, cluster: Cluster, until: int, stop: Callable[[], bool]) -> None:
+        results = self.results
+        samples: list[TotalsBetween] = []
+        events = events_until_stopped(stop, cluster.read_events(self.position, until))
+        self.tracker.fold_events(
+            sample_while_folding(self.tracker.state, events, samples, last=results.last_sample_position)
+        )
+        if samples:
+            self.cache.log.head()  # raises if the store went back meanwhile
+            cluster.past_totals.save_samples(samples)
+            results.sample_count += sum(each.position > self.cache.begins for each in samples)
+            results.last_sample_position = samples[-1].position
+        closed, capacity = self.tracker.pop_closed_rows()
+        results.closed += closed
+        results.capacity += capacity
+        while len(results.closed) >= BLOCK_JOBS:
+            self._add_block(results.closed[:BLOCK_JOBS])
+            del results.closed[:BLOCK_JOBS]
+
+    def _add_block(self, jobs: list[JobRow]) -> None:
+        block, body = pack_block(
+            _encode(jobs),
+            last_us=max(map(latest_time_in_row, jobs)),
+            longest_wait_us=max(map(wait_of_finished_job, jobs)),
+        )
+        self.blocks.append(block)
+        self.unsaved[block] = body
+
+    def _save_checkpoint(self, cluster: Cluster) -> None:
+        if not self.may_save:
+            return
+        try:
+            self.cache.save(self.checkpoint(), self.unsaved)
+        except StoreError as error:
+            self._stop_saving(cluster, f"the cache of reports was not saved: {error}")
+        else:
+            self.unsaved.clear()
+
+    def _stop_saving(self, cluster: Cluster, note: str) -> None:
+        self.may_save = False
+        if note not in cluster.notes:
+            cluster.notes.append(note)
+
+
+def report_cache_of(log: EventLog) -> ReportCache:
+    return ReportCache(log, begins=log.position_before_start(), format=FORMAT)
+
+
+def snapshots_of(log: EventLog) -> Snapshots:
+    return Snapshots(log.store, log.stream, format=STATE_FORMAT)
+
+
+def snapshot_spacing(state: State, begins: int, *, age: int) -> int:
+    """Return the events between two snapshots, `age` events before the head. A prune thins out old ones."""
+    if begins and age > RECENT_EVENTS:
+        return OLD_SPACING
+    return snapshot_interval(state)
+
+
+def events_until_stopped(stop: Callable[[], bool], events: Iterator[Event]) -> Iterator[Event]:
+    """Yield events until `stop()` returns True, but at least one, so that each call makes progress."""
+    for event in events:
+        yield event
+        if stop():
+            return
+
+
+def latest_time_in_row(job: JobRow) -> int:
+    """Return a finished job's latest timestamp. Reports that begin after it can skip the job."""
+    ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
+    return max(job.created, job.ended or 0, *ends, *job.preempted)
+
+
+def wait_of_finished_job(job: JobRow) -> int:
+    return sum(job.lifecycle.wait_durations(LATEST))
