@@ -10,6 +10,7 @@ from benchmarks.harness import Row
 
 MODULES = {
     "store": ("P1", "P2", "P3", "P4", "P5"),
+    "append": ("P190",),
     "fold": ("P6", "P7"),
     "snapshot": ("P8", "P9"),
     "placement": ("P10", "P11", "P12", "P14"),
