@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
+from functools import cache
 from itertools import chain
 from pathlib import Path
 from typing import Final
@@ -52,6 +53,12 @@ _NOT_UTF8 = "Could not decode to UTF-8"
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
 
+_Begin = Callable[[Connection], AbstractContextManager[object]]
+"""Begins a transaction, which its result commits or rolls back."""
+
+_STREAM_ROW = (
+    "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
+)
 _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
@@ -100,8 +107,10 @@ class WriteQueue:
         self._is_writing = False
 
     @contextmanager
-    def write_transaction(self, engine: Engine, where: str, timeout_s: float) -> Iterator[Connection]:
-        """Begin a transaction of `engine` after those of earlier threads.
+    def write_transaction(
+        self, kept: "KeptConnection", begin: _Begin, where: str, timeout_s: float
+    ) -> Iterator[Connection]:
+        """Begin a transaction after those of earlier threads.
 
         A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.
         """
@@ -112,9 +121,15 @@ class WriteQueue:
             )
             raise StoreLocked(f"the store {where} {reason}")
         try:
-            with engine.begin() as connection:
-                self._last_begin, self._is_writing = time.monotonic(), True
-                yield connection
+            connection = kept.take()
+            try:
+                with begin(connection):
+                    self._last_begin, self._is_writing = time.monotonic(), True
+                    yield connection
+            except BaseException:
+                connection.close()
+                raise
+            kept.put_back(connection)
         finally:
             self._is_writing = False
             self._lock.release()
@@ -128,6 +143,42 @@ def _write_queue_of(file: str) -> WriteQueue:
     """Return the write queue that all of this process's connections to an SQLite file share."""
     with _queues_lock:
         return _queues.setdefault((os.getpid(), os.path.realpath(file)), WriteQueue())
+
+
+class KeptConnection:
+    """Keeps the connection of a write for the next write.
+
+    That saves the way through the pool. Also, a connection loses its cache of pages when another one writes.
+    """
+
+    def __init__(self, engine: Engine, file: "ReplacedFileGuard | None") -> None:
+        self._engine = engine
+        self._file = file
+        self._idle: Connection | None = None
+        self._lock = threading.Lock()
+
+    def take(self) -> Connection:
+        """Return the kept connection. If there is none, or its file was replaced, ask the pool."""
+        connection = self._exchange(None)
+        if connection is not None:
+            if self._file is None or self._file.has_current_file(connection):
+                return connection
+            connection.close()
+        return self._engine.connect()
+
+    def put_back(self, connection: Connection) -> None:
+        self._exchange(connection)
+
+    def close(self) -> None:
+        if (connection := self._exchange(None)) is not None:
+            connection.detach()
+            connection.close()
+
+    def _exchange(self, connection: Connection | None) -> Connection | None:
+        with self._lock:
+            before = self._idle
+            self._idle = connection
+        return before
 
 
 # Changes of an SQLite file, found by polling.
@@ -163,7 +214,7 @@ class FilePoller:
 
 
 class SQLite:
-    unlocked_limit = 0  # there are no round trips to save
+    unlocked_limit = 100  # a larger batch gains little, and would be encoded twice after a conflict
     clock: str | None = None
 
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
@@ -188,6 +239,8 @@ class SQLite:
         self.file = None if path is None else ReplacedFileGuard(self.engine, path)
         self.reader = self.engine
         self.writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
+        self._kept = KeptConnection(self.writer, self.file)
+        event.listen(self.engine, "engine_disposed", lambda _engine: self._kept.close())
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
@@ -209,7 +262,7 @@ class SQLite:
         self.engine.dispose()
 
     def write_transaction(self) -> AbstractContextManager[Connection]:
-        return self._write_queue.write_transaction(self.writer, self._where, self._timeout_s)
+        return self._write_queue.write_transaction(self._kept, Connection.begin, self._where, self._timeout_s)
 
     def listen_for_appends(self) -> FilePoller:
         pooled = self.engine.raw_connection()
@@ -234,28 +287,35 @@ class SQLite:
     def object_ids_by_subject(
         self, connection: Connection, stream_id: int, subjects: Sequence[str]
     ) -> dict[str, int]:
-        rows = connection.exec_driver_sql(
+        rows = _driver_of(connection).execute(
             "SELECT o.subject, o.id FROM json_each(?) AS asked"
             " CROSS JOIN objects AS o ON o.stream_id = ? AND o.subject = asked.value",
             (json.dumps(subjects), stream_id),
         )
-        return {row.subject: row.id for row in rows}
+        return dict(rows)
 
     def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
         after = rows.after
-        _bulk_insert(connection, "objects (stream_id, subject, id)", rows.objects)
+        driver = _driver_of(connection)
+        _bulk_insert(driver, "objects (stream_id, subject, id)", rows.objects)
         _bulk_insert(
-            connection, "events (stream_id, position, type, at_us, line, hash)", compress_rows(rows.events)
+            driver, "events (stream_id, position, type, at_us, line, hash)", compress_rows(rows.events)
         )
-        _bulk_insert(connection, "subjects (stream_id, object_id, position)", rows.subjects)
-        _bulk_insert(connection, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
-        connection.exec_driver_sql(
+        _bulk_insert(driver, "subjects (stream_id, object_id, position)", rows.subjects)
+        _bulk_insert(driver, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
+        driver.execute(
             "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ? WHERE id = ?",
             (after.position, after.hash, after.at_us, after.objects, after.id),
         )
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        raise NotImplementedError("SQLite appends under its lock")
+        with self._write_queue.write_transaction(
+            self._kept, _begin_in_driver, self._where, self._timeout_s
+        ) as connection:
+            is_unchanged = _select_stream_row(connection, rows.stream) == rows.before
+            if is_unchanged:
+                self.write_rows(connection, rows)
+        return is_unchanged
 
     def disk_usage(self, connection: Connection) -> DiskUsage:
         run = connection.exec_driver_sql
@@ -348,30 +408,49 @@ def _fail_if_file_changes(engine: Engine, path: Path) -> None:
             raise errors.StoreLocked(message)
 
 
-def _bulk_insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
+def _driver_of(connection: Connection) -> sqlite3.Connection:
+    """Return the connection of sqlite3, for the statements of each append.
+
+    SQLAlchemy takes several times as long to pass on such a statement as SQLite takes to run it.
+    """
+    driver = connection.connection.dbapi_connection
+    assert isinstance(driver, sqlite3.Connection)
+    return driver
+
+
+def _begin_in_driver(connection: Connection) -> sqlite3.Connection:
+    driver = _driver_of(connection)
+    driver.execute("BEGIN IMMEDIATE")
+    return driver
+
+
+def _bulk_insert(driver: sqlite3.Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
     if not rows:
         return
-    marks, size = f"({', '.join('?' * len(rows[0]))})", _ROWS_PER_STATEMENT
-    parts = [tuple(chain(*rows[end - size : end])) for end in range(size, len(rows) + 1, size)]
-    for count, values in ((size, parts), (1, list(rows[len(parts) * size :]))):
-        if values:  # OR FAIL needs no journal for the statement: an error rolls back the whole transaction
-            connection.exec_driver_sql(
-                f"INSERT OR FAIL INTO {into} VALUES {', '.join([marks] * count)}", values
-            )
+    size = _ROWS_PER_STATEMENT
+    columns = len(rows[0])
+    in_parts = len(rows) - len(rows) % size
+    if in_parts:
+        parts = [tuple(chain(*rows[start : start + size])) for start in range(0, in_parts, size)]
+        driver.executemany(_insert_statement(into, size, columns), parts)
+    driver.executemany(_insert_statement(into, 1, columns), rows[in_parts:])
+
+
+@cache
+def _insert_statement(into: str, rows: int, columns: int) -> str:
+    marks = f"({', '.join('?' * columns)})"
+    # OR FAIL needs no journal for the statement: an error rolls back the whole transaction.
+    return f"INSERT OR FAIL INTO {into} VALUES {', '.join([marks] * rows)}"
 
 
 def _begin_transaction(connection: Connection) -> None:
     statement = connection.get_execution_options().get(_BEGIN, "BEGIN")
     if statement:
-        connection.exec_driver_sql(statement)
+        _driver_of(connection).execute(statement)
 
 
 def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:
-    row = connection.exec_driver_sql(
-        "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage"
-        " FROM streams WHERE name = ?",
-        (name,),
-    ).one_or_none()
+    row = _driver_of(connection).execute(_STREAM_ROW, (name,)).fetchone()
     return None if row is None else StreamRow(*row)
 
 
@@ -397,6 +476,11 @@ class ReplacedFileGuard:
     def current_inode(self) -> int | None:
         """Return the inode of the database file; None if the file is gone."""
         return _inode(self._path)
+
+    def has_current_file(self, connection: Connection) -> bool:
+        """Return whether the connection can be used again without the checks of a checkout."""
+        opened: int = connection.info["file"]
+        return self._wal is not None and opened == self.current_inode()
 
     def _check_file_on_connect(self, _dialect: object, record: ConnectionPoolEntry, *_: object) -> None:
         inode = self.current_inode()

@@ -6,14 +6,17 @@ a moment before or after a statement, a commit, or some rows of a COPY.
 
 import os
 import signal
+import sqlite3
 import sys
 from collections.abc import Callable
+from types import FrameType
 
 import psycopg
 from sqlalchemy import Engine, Pool, event
 
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import EventBatch
+from ganger.store.databases import sqlite
 from ganger.store.engine import open_store
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
@@ -68,6 +71,12 @@ def kill_at(step: int) -> None:
         if left == 0:
             os.kill(os.getpid(), signal.SIGKILL)
 
+    def count_driver_calls(frame: FrameType, moment: str, function: object) -> None:
+        is_of_driver = isinstance(getattr(function, "__self__", None), sqlite3.Connection)
+        if is_of_driver and moment.startswith("c_") and frame.f_globals is vars(sqlite):
+            count()
+
+    sys.setprofile(count_driver_calls)  # appends to SQLite do not pass SQLAlchemy
     for moment in ("before_cursor_execute", "after_cursor_execute", "begin", "commit"):
         event.listen(Engine, moment, count)
     event.listen(Pool, "checkin", count)  # a connection comes back after its commit
