@@ -52,11 +52,19 @@ def remember_damage(log: EventLog) -> Iterator[None]:
 
 def verify_since_snapshot(log: EventLog, progress: Progress | None = None) -> int:
     """Verify the events that a start folds, and return the position before them. Raises DamageFound."""
-    snapshot = Snapshots(log.store, log.stream, format=FORMAT).load().snapshot
-    position = 0 if snapshot is None else snapshot.position
+    position = _newest_snapshot_position(log)
     with remember_damage(log):
         verify_log(log, after=position, progress=progress)
     return position
+
+
+def _newest_snapshot_position(log: EventLog) -> int:
+    snapshots = Snapshots(log.store, log.stream, format=FORMAT)
+    for position in snapshots.positions():  # `load` would delete snapshots that a salvage can use
+        body, _ = snapshots.read_body_or_fault(position)
+        if body is not None:
+            return position
+    return 0
 
 
 def verify_and_update_mark(log: EventLog, progress: Progress | None = None) -> LogHead:

@@ -23,10 +23,10 @@ from ganger.store.disks import is_disk_full
 from ganger.store.errors import (
     NotAStore,
     SchemaOutdated,
-    StoreError,
     StoreMissing,
     StoreReadOnly,
     StoreUnavailable,
+    StoreUpgraded,
 )
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.rows import RowsToWrite
@@ -71,7 +71,9 @@ class Store:
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
         with self.translate_errors(), transaction as connection:
             if self.older_revision and self.older_revision != schema_revision.read_version_table(connection):
-                raise StoreError(f"the store {self.where} was upgraded while it was read: start ganger again")
+                raise StoreUpgraded(
+                    f"the store {self.where} was upgraded while it was read: start ganger again"
+                )
             yield connection
 
     @contextmanager
@@ -176,9 +178,14 @@ def upgrade_store(location: str) -> SchemaVersions:
     """Upgrade the tables at `location` and return the versions from before. Raises StoreError."""
     with closing(Store(location, create=True)) as store:
         revision = _read_schema_revision(store)
-        if revision != schema_revision.REVISION:
+        if revision != schema_revision.REVISION or _has_prepared_snapshots(store):
             _upgrade_schema(store, fresh=revision is None)
     return SchemaVersions(revision, schema_revision.REVISION)
+
+
+def _has_prepared_snapshots(store: Store) -> bool:
+    with store.read_transaction() as connection:
+        return bool(schema_revision.streams_with_prepared_snapshots(connection))
 
 
 def schema_versions(location: str) -> SchemaVersions:

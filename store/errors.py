@@ -23,6 +23,10 @@ class SchemaNewer(StoreError):
     """The tables were made by a newer ganger."""
 
 
+class StoreUpgraded(StoreError):
+    """The tables were upgraded after this process had opened them for reading. Only a restart helps."""
+
+
 class StoreLocked(StoreError):
     """Another writer locked the store for longer than the timeout. A retry may help."""
 

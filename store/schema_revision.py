@@ -6,11 +6,11 @@ Alembic is slow to import and seldom needed, so functions import it.
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlalchemy import Column, Connection, DefaultClause, Engine, event, inspect, select
+from sqlalchemy import Column, Connection, DefaultClause, Engine, delete, event, inspect, select, update
 from sqlalchemy.sql import column, table
 
 from ganger.store.errors import NotAStore, SchemaNewer
-from ganger.store.tables import VERSION_TABLE, metadata
+from ganger.store.tables import VERSION_TABLE, metadata, snapshots
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -71,6 +71,27 @@ def upgrade(connection: Connection, where: str) -> None:
     config = _alembic_config()
     config.attributes["connection"] = connection
     command.upgrade(config, "head")
+    _adopt_prepared_snapshots(connection)
+
+
+def streams_with_prepared_snapshots(connection: Connection) -> list[int]:
+    """Return the ids of the streams that were prepared for this release. See `prepared_snapshots.py`."""
+    from ganger.domain.state.snapshots.codec import FORMAT
+
+    query = select(-snapshots.c.stream_id).where(snapshots.c.stream_id < 0, snapshots.c.format == FORMAT)
+    return list(connection.scalars(query.distinct()))
+
+
+def _adopt_prepared_snapshots(connection: Connection) -> None:
+    """Replace the snapshots of other releases, so that no process sees the new schema without snapshots."""
+    from ganger.domain.state.snapshots.codec import FORMAT
+
+    for stream_id in streams_with_prepared_snapshots(connection):
+        is_prepared = snapshots.c.stream_id == -stream_id
+        positions = select(snapshots.c.position).where(is_prepared).correlate(None)
+        is_replaced = (snapshots.c.format != FORMAT) | snapshots.c.position.in_(positions)
+        connection.execute(delete(snapshots).where(snapshots.c.stream_id == stream_id, is_replaced))
+        connection.execute(update(snapshots).where(is_prepared).values(stream_id=stream_id))
 
 
 def _alembic_config() -> "Config":

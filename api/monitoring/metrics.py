@@ -241,7 +241,7 @@ class DamageMetrics(Collector):
         )
         unverified = GaugeMetricFamily(
             "ganger_log_unverified_events",
-            "Old events that this server has yet to verify",
+            "Old events that this process has yet to verify",
             labels=["cluster"],
         )
         counts = self._verifier.count_unverified_events()

@@ -17,10 +17,12 @@ from starlette.routing import Route
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.api.monitoring.metrics import DamageMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
 from ganger.record.progress import RecorderProgress, RecorderStats
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.store.background_verifier import BackgroundVerifier
 
 HANGS_AFTER_S: Final = 600
 READY_WITHIN_S: Final = 60
@@ -34,10 +36,13 @@ def metrics_app(
     jobs: JobMetrics | None = None,
     *,
     names_namespaces: bool = False,
+    verifier: BackgroundVerifier | None = None,
 ) -> Starlette:
     """Build the app for `/metrics`, `/livez` and `/readyz` of a recorder, with optional extra metrics."""
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
+    if verifier is not None:
+        registry.register(DamageMetrics(verifier))
     ProcessCollector(registry=registry)
     of_scheduler = None if scheduler is None else create_scheduler_metrics(scheduler)
 
@@ -53,6 +58,8 @@ def metrics_app(
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     def readiness_problems(figures: RecorderStats, now_s: float) -> list[str]:
+        if verifier is not None and (damage := verifier.describe_damaged_logs().get(cluster)):
+            return [damage]
         obstacle = None if scheduler is None else scheduler.obstacle()
         blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]
         return blocked + recorder_readiness_problems(figures, now_s)

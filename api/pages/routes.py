@@ -57,6 +57,7 @@ from ganger.history.history import (
     to_history_entries,
 )
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
+from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.timeline import gang_timeline_of
@@ -314,7 +315,7 @@ def _history_values(cluster: Cluster, kind: Kind, key: str, *, after: int, until
     entries = to_history_entries(events, f"{kind.name}/{key}", cluster.event, earlier=earlier)
     rows = list(islice(entries, ROWS_PER_PAGE + 1))
     if not rows and after == 0:
-        raise not_found_error(kind, key.rpartition("/")[2])
+        raise with_date_of_cut(cluster.log, not_found_error(kind, key.rpartition("/")[2]))
     return {
         "after": after,
         "history": _group_by_type_and_time(rows[:ROWS_PER_PAGE]),

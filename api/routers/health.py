@@ -9,6 +9,7 @@ from prometheus_client import CONTENT_TYPE_LATEST
 from ganger.api.access import access_policy_of, user_access_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
+from ganger.store.errors import StoreUpgraded
 from ganger.worker.pool import describe_worker
 
 router = APIRouter(tags=["health"])
@@ -17,8 +18,11 @@ router = APIRouter(tags=["health"])
 @router.head("/livez", include_in_schema=False)
 @router.get("/livez", summary="Liveness", response_class=PlainTextResponse)
 async def livez(request: Request, clusters: AllClusters) -> Response:
-    """`ok`, or 500 and the workers that have ended because their log is damaged."""
-    return _probe_response(request, _ended_worker_errors(clusters), 500)
+    """`ok`, or 500 and what needs a restart: a worker has ended, or the store was upgraded."""
+    failed = _ended_worker_errors(clusters)
+    if isinstance(clusters.health.current_error, StoreUpgraded):
+        failed.append(f"[-]{clusters.health.current_error}")
+    return _probe_response(request, failed, 500)
 
 
 @router.head("/readyz", include_in_schema=False)

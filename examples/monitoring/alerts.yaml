@@ -63,6 +63,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A scheduler of {{ $labels.cluster }} cannot bind: {{ $labels.reason }}. Its /readyz has the error.'
+      # The log refuses writes. `ganger log verify` names the damaged event, and the way out.
+      - alert: GangerLogDamaged
+        expr: max by (cluster) (ganger_log_damaged) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The log of {{ $labels.cluster }} is damaged. Run `ganger log verify`.
       # Bindings keep failing. The Events of the Pods have the cause.
       - alert: GangerBindingsFail
         # Longer than the range, so that one failure is not enough.

@@ -7,7 +7,7 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from threading import Event
 from typing import Final, Protocol, runtime_checkable
 
@@ -77,15 +77,24 @@ def serve_metrics(
     from ganger.api.listening import listener_url, open_listener
     from ganger.api.monitoring.job_metrics import JobMetrics
     from ganger.api.monitoring.metrics_port import metrics_app, serve_in_thread
+    from ganger.store.background_verifier import BackgroundVerifier
+    from ganger.store.health import HealthChecker
 
+    verifier = BackgroundVerifier(cluster.log.store)  # not started: it only reports the marks of damage
+    verifier.add_log(cluster.log, until=0)
     app = metrics_app(
         cluster.log.stream,
         follower.progress,
         scheduler=_scheduler_metrics_or_none(follower),
         jobs=JobMetrics([cluster]),
         names_namespaces=names_namespaces,
+        verifier=verifier,
     )
-    with open_listener(host, port) as listener, serve_in_thread(app, listener):
+    with (
+        open_listener(host, port) as listener,
+        closing(HealthChecker(verifier.refresh_marks)),
+        serve_in_thread(app, listener),
+    ):
         print_note(f"metrics at {listener_url(listener)}/metrics")
         yield
 

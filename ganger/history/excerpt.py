@@ -12,6 +12,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, Kind, find_kind, not_f
 from ganger.domain.kube.wording import first_few
 from ganger.history.history import HistoryEntry, recording_gap_entries, stored_events_of, to_history_entries
 from ganger.history.lives import ObjectLife, descendant_group_events, log_subject_of_job, split_history_by_uid
+from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
@@ -87,13 +88,17 @@ class Excerpt:
             uids = [f'"{each.uid}"' for each in replace(self, uid=None).object_lifetimes if each.uid]
             had = f"it has had {first_few(uids[::-1])}" if uids else "the log has no uid of it"
             message = f'{self.ref.kind} "{self.ref.name}" with uid "{self.uid}" not found: {had}'
-            raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
+            raise with_date_of_cut(
+                self.cluster.log, NotFound(message, name=self.ref.name, kind=self.ref.kind)
+            )
         if self.subjects:
             return self
         kind, ref = self.kind, self.ref
         if kind is not None:
-            raise not_found_error(kind, ref.name)
-        raise NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
+            raise with_date_of_cut(self.cluster.log, not_found_error(kind, ref.name))
+        raise with_date_of_cut(
+            self.cluster.log, NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
+        )
 
     def events(
         self, *, after: int = 0, before: int | None = None, limit: int | None = None

@@ -23,6 +23,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
 from ganger.history.gaps import gap_notes
 from ganger.history.history import stored_events_of
+from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.node_users import (
     SCHEDULED,
     AttemptInTime,
@@ -209,7 +210,7 @@ def resolve_logged_kind_and_key(cluster: Cluster, kind: Kind, key: str) -> tuple
     for each in (kind, POD_GROUP, COMPOSITE_POD_GROUP) if is_gang else (kind,):
         if next(cluster.log.history(f"{each.name}/{key}", limit=1), None) is not None:
             return each, key
-    raise not_found_error(kind, key.rpartition("/")[2])
+    raise with_date_of_cut(cluster.log, not_found_error(kind, key.rpartition("/")[2]))
 
 
 def lifetime_bounds(

@@ -166,8 +166,9 @@ def _limit_to_part(stream: _StreamHead, part: IntactPart | None) -> _StreamHead:
 def _write_clusters(
     store: Store, heads: list[_StreamHead], out: BinaryIO, progress: Progress | None
 ) -> list[BackedUpCluster]:
+    ends = {stream.name: stream.position for stream in heads}
     with store.read_transaction() as connection:
-        clusters = [(stream, _read_cluster_header(connection, stream)) for stream in heads]
+        clusters = [(stream, _read_cluster_header(connection, stream, ends)) for stream in heads]
     total = sum(stream.position for stream, _ in clusters)
     hashed = _HashingWriter(out)
     hashed.write(_encode_line(_Header(clusters=len(clusters), events=total, format=FORMAT, version=VERSION)))
@@ -282,7 +283,10 @@ def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
     return [_StreamHead(*row) for row in connection.execute(query.order_by(streams.c.name))]
 
 
-def _read_cluster_header(connection: Connection, stream: _StreamHead) -> _ClusterHeader:
+def _read_cluster_header(connection: Connection, stream: _StreamHead, ends: dict[str, int]) -> _ClusterHeader:
+    origin = read_fork_origin(connection, stream.name)
+    if origin is not None and origin.position > min(stream.position, ends.get(origin.parent, 0)):
+        origin = None  # a salvage has lost the event that the fork shares with its parent
     keys = select(func.count()).where(_is_saved_key(stream))
     pages = select(recorder_pages).where(recorder_pages.c.stream_id == stream.id).order_by("number")
     if stream.lacks_end:  # a recorder must not resume after events that the log does not have
@@ -291,7 +295,7 @@ def _read_cluster_header(connection: Connection, stream: _StreamHead) -> _Cluste
         epoch=stream.epoch,
         keys=connection.execute(keys).scalar_one(),
         name=stream.name,
-        origin=read_fork_origin(connection, stream.name),
+        origin=origin,
         recorder=[
             _RecorderPage(at=row.at_us, body=row.body, number=row.number) for row in connection.execute(pages)
         ],

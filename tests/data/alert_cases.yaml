@@ -119,6 +119,18 @@ tests:
           - exp_labels: {severity: warning, cluster: prod, reason: name}
             exp_annotations: {summary: "A scheduler of prod cannot bind: name. Its /readyz has the error."}
       - {eval_time: 6m, alertname: GangerCannotBind, exp_alerts: []}
+  - name: damage alerts at once, also if only one server knows of it
+    interval: 1m
+    input_series:
+      - {series: 'ganger_log_damaged{instance="a", cluster="prod"}', values: 0 1 0}
+      - {series: 'ganger_log_damaged{instance="b", cluster="prod"}', values: 0 0 0}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: GangerLogDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod}
+            exp_annotations: {summary: "The log of prod is damaged. Run `ganger log verify`."}
+      - {eval_time: 2m, alertname: GangerLogDamaged, exp_alerts: []}
   - name: bindings that fail every ten minutes alert, and one that fails does not
     interval: 1m
     input_series:

@@ -13,7 +13,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.api.monitoring.metrics import Metrics
+from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
 from ganger.domain.findings.finding import Outlook
@@ -22,6 +22,8 @@ from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
 from ganger.record.obstacles import ObstacleReason
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.store.background_verifier import BackgroundVerifier
+from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
@@ -57,6 +59,13 @@ def scheduler_families(folder):
         return [*metrics.current.collect(), *metrics.registry.collect()]
 
 
+def verification_families(folder):
+    with closing(open_new_store(folder / "verified.db")) as store:
+        verifier = BackgroundVerifier(store)
+        verifier.add_log(EventLog(store, "prod"), 0)
+        return DamageMetrics(verifier).collect()
+
+
 def metric_table(families):
     rows = []
     for family in families:
@@ -86,6 +95,7 @@ def test_metrics_reference_has_every_metric_and_alert(tmp_path, golden_page):
         "recorder": metric_table(recorder_families()),
         "scheduling": metric_table(each for each in scheduler if each.name in of_server),
         "scheduler": metric_table(each for each in scheduler if each.name not in of_server),
+        "verification": metric_table(verification_families(tmp_path)),
         "alerts": alert_table(),
     }
     page = REFERENCE / "metrics.md"

@@ -122,6 +122,26 @@ def current(settings: Settings) -> int:
 
 
 @command.command()
+@pass_settings
+def prepare(settings: Settings) -> None:
+    """Build the snapshots of this version before an upgrade, while the old version still runs.
+
+    The schema stays, and the old version does not see these snapshots. `db upgrade` puts them to use, also
+    with --schema-only. A second run reads only the new events.
+    """
+    from ganger.cli.open_cluster import open_configured_store
+    from ganger.store.catalog import stream_names
+    from ganger.store.log import EventLog
+    from ganger.worker.prepare_upgrade import prepare_snapshots
+
+    with open_configured_store(settings, create=False) as store:
+        for name in stream_names(store):
+            with progress_bar(f"preparing {name}") as bar:
+                position = prepare_snapshots(EventLog(store, name), bar)
+            print(f"prepared cluster {name!r} up to position {position}")
+
+
+@command.command()
 @click.option("--schema-only", is_flag=True, help="Only upgrade the tables, and build no cache.")
 @pass_settings
 def upgrade(settings: Settings, schema_only: bool) -> None:

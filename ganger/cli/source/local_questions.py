@@ -166,7 +166,7 @@ class LocalQuestions:
 
     def _history_excerpt_for(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
         from ganger.history.excerpt import Excerpt, ExcerptBound
-        from ganger.history.lookup.find import not_found_with_hint
+        from ganger.history.lookup.find import not_found_with_hint, with_date_of_cut
 
         cluster = self.cluster
         since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
@@ -177,7 +177,7 @@ class LocalQuestions:
             cluster, ref, first, ExcerptBound.from_text(period.until, until and until.now), period.uid
         )
         if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
-            raise not_found_with_hint(cluster.state, kind, ref.key)
+            raise with_date_of_cut(cluster.log, not_found_with_hint(cluster.state, kind, ref.key))
         return excerpt.require_existing()
 
     def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:

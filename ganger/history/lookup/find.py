@@ -7,9 +7,11 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found_error
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
 from ganger.history.history import object_history
+from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import visible_records_of
 
@@ -52,6 +54,15 @@ def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
     error = not_found_error(kind, name)
     hint = f"; {found_in_namespaces_text(elsewhere)}" if elsewhere else ""
     return NotFound(f"{error}{hint}", name=name, group=kind.group, kind=kind.plural)
+
+
+def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
+    """Return `error` with the date at which a pruned log or a window begins; unchanged for a whole log."""
+    cut = log.head_before_start()
+    if cut.position == 0:
+        return error
+    text = f"{error}; the log was cut at {rfc3339(cut.at)}, and lacks the objects that were deleted before"
+    return NotFound(text, name=error.name, group=error.group, kind=error.kind)
 
 
 def found_in_namespaces_text(namespaces: Sequence[str]) -> str:

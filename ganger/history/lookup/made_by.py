@@ -13,7 +13,12 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import KIND_WORDS, OwnerMetadata, normalize_kind
 from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
-from ganger.history.lookup.find import FoundObject, ambiguous_name_error, found_in_namespaces_text
+from ganger.history.lookup.find import (
+    FoundObject,
+    ambiguous_name_error,
+    found_in_namespaces_text,
+    with_date_of_cut,
+)
 from ganger.worker.cluster import Cluster
 
 _MAX_DELETED_PODS: Final = 100
@@ -51,7 +56,9 @@ def find_gangs_and_pods_of_job(
                 if namespaces
                 else _similar_workloads_hint(cluster, records, kind, name)
             )
-            raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
+            raise with_date_of_cut(
+                cluster.log, NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
+            )
         owned = elsewhere
     return [FoundObject(each_kind, key, job_name) for each_kind, key in root_groups_or_pods_of(state, owned)]
 

@@ -27,7 +27,13 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.lookup.deleted import MAX_DELETED
-from ganger.history.lookup.find import MAX_CANDIDATES, FoundObject, format_job_list, found_in_namespaces_text
+from ganger.history.lookup.find import (
+    MAX_CANDIDATES,
+    FoundObject,
+    format_job_list,
+    found_in_namespaces_text,
+    with_date_of_cut,
+)
 from ganger.history.lookup.jobs import top_level_job_of
 from ganger.history.lookup.made_by import find_gangs_and_pods_of_job, is_workload_kind
 from ganger.history.lookup.partial_names import find_by_partial_name
@@ -84,7 +90,7 @@ class JobFinder:
             if not is_workload_kind(kind):
                 kind_named(kind)
             text = f'{kind} "{name}" not found in namespace {self._namespace}, and no Pod belongs to it'
-            raise NotFound(text, name=name, kind=kind) from None
+            raise with_date_of_cut(self._cluster.log, NotFound(text, name=name, kind=kind)) from None
 
     def find_of_any_kind(self, text: str) -> NameMatch:
         """Return the job, or the Pods and groups, whose name equals or contains `text`.
@@ -235,7 +241,8 @@ class JobFinder:
         if elsewhere := self._find_in_all_namespaces(word, name):
             hints = [found_in_namespaces_text([ref.namespace for ref in elsewhere])]
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
-        return NotFound("; ".join([f"{text}, and no such object was read", *hints]), name=name, kind=kind)
+        message = "; ".join([f"{text}, and no such object was read", *hints])
+        return with_date_of_cut(self._cluster.log, NotFound(message, name=name, kind=kind))
 
 
 def _word_matches_kind(qualified: str, word: str | None) -> bool:

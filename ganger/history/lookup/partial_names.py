@@ -23,6 +23,7 @@ from ganger.history.lookup.find import (
     ancestor_group_subjects,
     format_job_list,
     format_object_list,
+    with_date_of_cut,
 )
 from ganger.history.lookup.made_by import deleted_gangs_and_lone_pods, root_groups_or_pods_of
 from ganger.worker.cluster import Cluster
@@ -64,9 +65,8 @@ def find_by_partial_name(
         if found := _single_deleted_match(deleted_in(place), text):
             return found
     where = f"in namespace {namespace} " if only else ""
-    raise NotFound(
-        f"nothing {where}has {text!r} in its name{_did_you_mean_hint(cluster, state, text)}", name=text
-    )
+    message = f"nothing {where}has {text!r} in its name{_did_you_mean_hint(cluster, state, text)}"
+    raise with_date_of_cut(cluster.log, NotFound(message, name=text))
 
 
 def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:

@@ -5,7 +5,7 @@ from functools import cache
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
-from ganger.history.lookup.find import found_in_namespaces_text
+from ganger.history.lookup.find import found_in_namespaces_text, with_date_of_cut
 from ganger.store.log import PAGE, EventLog
 
 
@@ -43,4 +43,4 @@ def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *
     if len(homes) == 1 and not only:
         return Ref(kind.name, homes[0], name)
     message = f'{kind.resource} "{name}" not found; {found_in_namespaces_text(homes)}'
-    raise NotFound(message, name=name, group=kind.group, kind=kind.plural)
+    raise with_date_of_cut(log, NotFound(message, name=name, group=kind.group, kind=kind.plural))

@@ -13,10 +13,13 @@ import msgspec
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.state.snapshots.codec import FORMAT
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import FORMAT, READABLE_FORMATS, decode_state
+from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (
     batch_boundary_after,
-    build_start_with_older_events,
+    build_window_start,
     older_event_positions_needed,
 )
 from ganger.store.beginnings import LogStartWithEvents
@@ -26,8 +29,6 @@ from ganger.store.files.backup import IntactPart
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log, verify_log_start, verify_up_to
-from ganger.worker.clocks import SystemClock
-from ganger.worker.cluster import Cluster
 
 _DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
 
@@ -69,21 +70,29 @@ def _with_doubling_steps(positions: Sequence[int]) -> Iterator[int]:
     yield from positions[-1:]
 
 
-def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents | None:
+def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents:
     """Build the start of a window at a snapshot. Raises CorruptLog if it would rest on damaged data."""
-    body, _ = Snapshots(log.store, log.stream, format=FORMAT).read_body_or_fault(snapshot)
-    if body is None:  # the State would be folded from the damaged events
-        raise CorruptLog("the snapshot cannot be used", position=snapshot)
-    cluster = Cluster.open(log.store, log.stream, clock=SystemClock())
     cut = batch_boundary_after(log, snapshot)
-    needed = older_event_positions_needed(log, cluster.state_at(cut))
+    rest_of_batch = (EVENT_READER.decode_event(each.type, each.line) for each in log.read(snapshot, cut))
+    state = fold(_load_snapshot(log, snapshot), rest_of_batch)
+    needed = older_event_positions_needed(log, state)
     begins = log.position_before_start()
     if any(position <= begins for position in needed):
         verify_log_start(log)
     for position in needed:
         if position > begins:
             verify_up_to(log, position, after=position - 1)
-    return build_start_with_older_events(cluster, cut)
+    start = build_window_start(state, verify_up_to(log, cut, after=snapshot).hash)
+    return LogStartWithEvents(start.head, start.line, [each.line for each in log.events_at_positions(needed)])
+
+
+def _load_snapshot(log: EventLog, position: int) -> State:
+    """Load a snapshot, also of an earlier release: a damaged log cannot be folded again."""
+    for version in reversed(READABLE_FORMATS):
+        body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
+        if body is not None:
+            return decode_state(body)
+    raise CorruptLog("the snapshot cannot be used", position=position)
 
 
 def _last_whole_batch_before(log: EventLog, damage: int) -> int:

@@ -28,7 +28,7 @@ from ganger.history.history import (
     newest_event_of,
     require_attempt_payload,
 )
-from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name
+from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name, with_date_of_cut
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
@@ -238,7 +238,7 @@ class PastCluster:
     def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
         gone = self._find_newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
-            raise self._not_found_error(kind, key)
+            raise with_date_of_cut(self.cluster.log, self._not_found_error(kind, key))
         last = self._cluster_before_position(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"

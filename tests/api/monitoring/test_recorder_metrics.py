@@ -21,6 +21,8 @@ from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.findings.finding import Outlook
 from ganger.record.progress import KindStats, RecorderProgress
 from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.store.background_verifier import BackgroundVerifier
+from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA, REPO
@@ -131,7 +133,10 @@ def _scheduler_samples() -> list[Sample]:
     """Return all samples that `ganger schedule` exports for a cluster in which it decides."""
     with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "log.db"))) as store:
         figures = SchedulerMetrics(Cluster.open(store, "prod", clock=VirtualClock(0)))
-        text = TestClient(metrics_app("prod", RecorderProgress(), scheduler=figures)).get("/metrics").text
+        verifier = BackgroundVerifier(store)
+        verifier.add_log(EventLog(store, "prod"), until=0)
+        app = metrics_app("prod", RecorderProgress(), scheduler=figures, verifier=verifier)
+        text = TestClient(app).get("/metrics").text
     return [each for family in text_string_to_metric_families(text) for each in family.samples]
 
 

@@ -1,0 +1,163 @@
+"""Damage is found and remembered, stops the writers, and has a way out."""
+
+from contextlib import closing, contextmanager
+
+import pytest
+from sqlalchemy import delete, select, update
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import rfc3339
+from ganger.store.damage import read_damage_marks
+from ganger.store.engine import Store, open_store
+from ganger.store.errors import MarkedAsDamaged
+from ganger.store.log import EventLog
+from ganger.store.tables import events
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.objects.build import VIRTUAL_START_US, node, pod
+from support.running.api_world import NODES, Api
+from support.stores.drafts import drafts
+from support.stores.waiting import wait_for
+
+WAY_OUT = "ganger db backup --salvage FILE"
+
+on_sqlite = pytest.mark.parametrize("location", ["sqlite"], indirect=True)
+
+
+@pytest.fixture
+def cluster(store, location, ganger, monkeypatch):
+    """Pods come and go up to position 8. Nodes follow at 9 to 12, with a snapshot at 5 and at 10."""
+    monkeypatch.setenv("GANGER_STORE", location)
+    monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 5)
+    monkeypatch.setattr("ganger.store.background_verifier.PAGE", 2)
+    monkeypatch.setattr("ganger.store.background_verifier.IDLE_S", 0.01)
+    monkeypatch.setattr("ganger.store.health.CHECK_INTERVAL_S", 0.02)
+    cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
+    for number in range(4):
+        cluster.apply([pod(f"gone{number}")], idempotency_key=f"pod{number}")
+        cluster.delete([(POD, f"default/gone{number}")])
+    for number in range(4):
+        cluster.apply([node(f"n{number}")], idempotency_key=f"node{number}")
+    assert cluster.position == 12
+    return cluster
+
+
+def replace_line(store, position, line):
+    """Change the line of an event, or delete the event for None."""
+    statement = delete(events) if line is None else update(events).values(line=line)
+    with store.write_transaction() as connection:
+        connection.execute(statement.where(events.c.position == position))
+
+
+def event_rows(store):
+    with store.read_transaction() as connection:
+        return sorted(connection.execute(select(events)))
+
+
+@contextmanager
+def server_of(location, *, read_only=True):
+    with closing(open_store(location, create=False, read_only=read_only)) as store:
+        api = Api(store)
+        with closing(api.clusters), api.client:
+            yield api
+
+
+def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
+    cluster, store, location, ganger
+):
+    line = cluster.log.get(3).line
+    replace_line(store, 3, line.replace(b"gone1", b"gone7"))
+    with server_of(location) as api:
+        wait_for(lambda: api.client.get("/readyz").status_code == 503)
+    with pytest.raises(MarkedAsDamaged, match="position 3"):
+        cluster.log.append(drafts(1), at=0)  # the writer has the head in memory
+    EventLog(store, "other").append(drafts(1), at=0)
+
+    replace_line(store, 3, line)  # from here on, only the mark knows of the damage
+    with server_of(location, read_only=False) as api:
+        assert WAY_OUT in api.client.get("/readyz").text
+        assert 'ganger_log_damaged{cluster="default"} 1' in api.client.get("/metrics").text
+        assert api.client.post(NODES, json=node("new")).status_code == 503
+        assert api.client.get("/livez").status_code == 200
+        assert len(api.get(NODES)["items"]) == 4
+        assert WAY_OUT in ganger.error("log", "prune", "--before", "3")
+
+        assert ganger("log", "verify").code == 0
+        api.post(NODES, node("new"))
+        wait_for(lambda: api.client.get("/readyz").status_code == 200)
+        wait_for(lambda: 'unverified_events{cluster="default"} 0' in api.client.get("/metrics").text)
+
+
+@on_sqlite
+def test_server_that_may_not_mark_reports_damage_until_a_repair(cluster, store, location, monkeypatch):
+    monkeypatch.setattr(Store, "open_writable_twin", lambda _: Store(location, create=False, read_only=True))
+    monkeypatch.setattr("ganger.store.background_verifier.RETRY_S", 0.01)
+    line = cluster.log.get(10).line
+    replace_line(store, 10, b"{}")
+    with server_of(location) as api:
+        wait_for(lambda: "position 10" in api.client.get("/readyz").text)
+        assert read_damage_marks(store) == {}
+        replace_line(store, 10, line)
+        wait_for(lambda: api.client.get("/readyz").status_code == 200)
+
+
+@on_sqlite
+def test_damage_after_the_newest_snapshot_stops_the_start(cluster, store):
+    replace_line(store, 11, b"{}")
+    with pytest.raises(CorruptLog, match=f"position 11: .*{WAY_OUT}"):
+        Api(store)
+
+
+@on_sqlite
+@pytest.mark.parametrize("position", [3, 11])
+@pytest.mark.parametrize("command", ["log prune --before 9", "db backup file", "log verify"])
+def test_command_marks_the_damage_and_names_the_way_out(cluster, store, ganger, command, position):
+    replace_line(store, position, b"{}")
+    result = ganger(*command.split())
+    assert result.code != 0
+    assert WAY_OUT in result.out + result.err
+    assert read_damage_marks(store)["default"].startswith(f"position {position}: ")
+
+
+@pytest.mark.parametrize(
+    ("location", "damage", "kept", "loss"),
+    [
+        pytest.param("sqlite", {3: b"{}"}, range(6, 13), "history up to position 5", id="old event"),
+        pytest.param("postgres", {3: None, 7: b""}, range(11, 13), "up to position 10", id="two events"),
+        pytest.param("sqlite", {9: b"{}"}, range(1, 8), "ends at position 7 of 12", id="needed manifest"),
+        pytest.param("sqlite", {12: None}, range(1, 11), "ends at position 10 of 12", id="newest event"),
+    ],
+    indirect=["location"],
+)
+def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ganger, damage, kept, loss):
+    expected = cluster.log.events_at_positions(kept)
+    objects = ganger("get", "nodes", "-o", "json", "--at", str(kept[-1])).out
+    for position, line in damage.items():
+        replace_line(store, position, line)
+    Cluster.open(store, "other", clock=cluster.clock).apply([node("n")])
+    evidence = event_rows(store)
+
+    assert loss in ganger("db", "backup", "--salvage", "saved").err
+    assert "restored 2 clusters" in ganger.out("--store", "new.db", "db", "restore", "saved")
+    assert event_rows(store) == evidence
+    assert ganger("--store", "new.db", "get", "nodes", "-o", "json").out == objects
+    with closing(open_store("new.db", create=False)) as new:
+        assert list(EventLog(new, "default").read()) == expected
+        Cluster.open(new, "default", clock=cluster.clock).apply([node("new")])
+    ganger.out("--store", "new.db", "log", "verify")
+
+
+@on_sqlite
+def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location, ganger):
+    assert "was cut" not in ganger.error("why", "pod/never")
+    ganger.out("log", "prune", "--before", "9")
+    hint = f"the log was cut at {rfc3339(VIRTUAL_START_US)}"
+    for command in ("why", "history", "timeline"):
+        for name in ("gone1", "pod/gone1", "job/gone1"):
+            assert ganger.error(command, name).count(hint) == 1
+    with server_of(location) as api:
+        for path in ("/ganger/v1/{}/why", "/ganger/v1/{}/history", "/ui/{}"):
+            for kind in ("pods", "jobs"):
+                reply = api.client.get(path.format(f"namespaces/default/{kind}/gone1"))
+                assert (reply.status_code, hint in reply.text) == (404, True), reply.url
