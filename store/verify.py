@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import Final
 
-from sqlalchemy import Connection, and_, func, select
+from sqlalchemy import Connection, func, literal, null, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
@@ -262,26 +262,24 @@ class _SubjectIndexChecker:
                     yield position, subject
 
     def _read_rows(self, connection: Connection, until: int) -> Iterator[tuple[int, str]]:
-        """Yield position and subject of each row. The subject is empty if no object has the row's id."""
-        own_objects = objects.c.stream_id == self._stream_id
-        own_rows = and_(subjects.c.stream_id == self._stream_id, subjects.c.position <= until)
-        # Objects have no index by id. An outer join makes SQLite begin with them.
-        named = (
-            select(subjects.c.position, objects.c.subject)
-            .outerjoin_from(objects, subjects, and_(own_rows, subjects.c.object_id == objects.c.id))
-            .where(own_objects)
+        """Yield position and subject of each row. The subject is empty if no object has the row's id.
+
+        The database sorts each object's name before its rows. A join would take quadratic time on a
+        PostgreSQL that has no statistics yet, as after a restore.
+        """
+        names = select(objects.c.id, literal(0).label("position"), objects.c.subject).where(
+            objects.c.stream_id == self._stream_id
         )
-        unread = connection.execute(select(func.count()).where(own_rows)).scalar_one()
-        for position, subject in connection.execute(named.execution_options(yield_per=PAGE)):
-            if position is not None:
-                unread -= 1
-                yield position, subject
-        if unread:
-            used_ids = select(subjects.c.object_id).where(own_rows)
-            unknown_ids = used_ids.except_(select(objects.c.id).where(own_objects))
-            unnamed = select(subjects.c.position).where(own_rows, subjects.c.object_id.in_(unknown_ids))
-            for position in connection.scalars(unnamed.execution_options(yield_per=PAGE)):
-                yield position, ""
+        rows = select(subjects.c.object_id, subjects.c.position, null()).where(
+            subjects.c.stream_id == self._stream_id, subjects.c.position <= until
+        )
+        query = names.union_all(rows).order_by("id", "position").execution_options(yield_per=PAGE)
+        last_name: dict[int, str] = {}
+        for object_id, position, name in connection.execute(query):
+            if name is None:
+                yield position, last_name.get(object_id, "")
+            else:
+                last_name = {object_id: name}
 
 
 def _entry_hash(position: int, subject: str) -> int:
