@@ -250,18 +250,18 @@ class EventLog:
             return self._reader.subjects_with_prefix(connection, prefix)
 
     def search_object_keys(
-        self, kind: str, part: str, *, page: int, newest_first: bool = False
+        self, kind: str, part: str, *, page: int, namespace: str | None = None, newest_first: bool = False
     ) -> Iterator[str]:
         """Yield the keys (`namespace/name` or `name`) of the objects of a kind that contain a substring.
 
-        By default the shortest come first. Each query scans all objects of the kind, so the first fetches
-        `page` keys and each later one eight times as many.
+        By default the shortest come first. Each query scans all objects of the kind, in `namespace` if it is
+        given. So the first fetches `page` keys, and each later one eight times as many.
         """
         yielded: set[str] = set()
         while True:
             with self.store.read_transaction() as connection:
                 keys = self._reader.search_object_keys(
-                    connection, kind, part, limit=page, newest_first=newest_first
+                    connection, kind, part, namespace=namespace, limit=page, newest_first=newest_first
                 )
             yield from (each for each in keys if each not in yielded)
             if len(keys) < page:

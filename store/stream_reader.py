@@ -1,5 +1,6 @@
 """The SELECT statements of an event log. `log.py` has its transactions, pages and checks."""
 
+import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -59,6 +60,11 @@ _OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
     subjects.c.object_id.in_(bindparam("ids", expanding=True)),
     subjects.c.position > bindparam("after"),
     subjects.c.position <= bindparam("until"),
+)
+_SUBJECTS = select(objects.c.subject).where(
+    objects.c.stream_id == bindparam("stream_id"),
+    objects.c.subject >= bindparam("first"),
+    objects.c.subject < bindparam("end"),
 )
 _BOUNDS = (
     select(streams.c.position, streams.c.hash, streams.c.at_us)
@@ -150,27 +156,31 @@ class StreamReader:
         return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
 
     def subjects_with_prefix(self, connection: Connection, prefix: str) -> list[str]:
-        end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-        query = (
-            select(objects.c.subject)
-            .join_from(streams, objects, objects.c.stream_id == streams.c.id)
-            .where(streams.c.name == self._stream, objects.c.subject >= prefix, objects.c.subject < end)
-        )
-        return sorted(connection.scalars(query))
+        return sorted(connection.scalars(_SUBJECTS, self._prefix_range(connection, prefix)))
 
     def search_object_keys(
-        self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
+        self,
+        connection: Connection,
+        kind: str,
+        part: str,
+        *,
+        namespace: str | None,
+        limit: int,
+        newest_first: bool,
     ) -> list[str]:
-        """Return the keys of objects of a kind that contain a substring. Scans all objects of the kind."""
+        """Return the keys of objects of a kind that contain a substring. None is each namespace."""
         key = func.substr(objects.c.subject, len(kind) + 2)
         query = (
-            select(key)
-            .join_from(streams, objects, objects.c.stream_id == streams.c.id)
-            .where(streams.c.name == self._stream, key.contains(part, autoescape=True))
-            .where(objects.c.subject > f"{kind}/", objects.c.subject < f"{kind}0")  # `0` follows `/`
+            _SUBJECTS.with_only_columns(key)
+            .where(key.contains(part, autoescape=True))
             .order_by(objects.c.id.desc() if newest_first else func.length(key), key)
         )
-        return list(connection.scalars(query.limit(limit)))
+        prefix = f"{kind}/" if namespace is None else f"{kind}/{namespace}/"
+        return list(connection.scalars(query.limit(limit), self._prefix_range(connection, prefix)))
+
+    def _prefix_range(self, connection: Connection, prefix: str) -> dict[str, int | str]:
+        end = prefix + chr(sys.maxunicode)
+        return {"stream_id": self.stream_id(connection), "first": prefix, "end": end}
 
     def find_idempotency_key(
         self, connection: Connection, stream_id: int, key: str

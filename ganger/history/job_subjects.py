@@ -3,16 +3,21 @@
 The log has no index by owner. But controllers name what they make after the job. So the objects with its name
 in theirs are read, except those named after another such job, and their owner references decide.
 A Pod with another name counts only while it exists, or by its group.
+
+A search for a part of a name reads all names of the namespace. Most jobs need no search, since the names of
+their objects begin with the job's name, or with a known word before it.
 """
 
 import re
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from itertools import product
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
+from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.workloads.jobs.job_view import view_of
@@ -20,12 +25,20 @@ from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, guess_parents_by_name, normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.lives import log_subject_of_job
+from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
 NAME_PREFIX_LENGTH: Final = 40
 """Controllers cut a long name to fit their suffix. So many characters stay."""
 _COUNT: Final = re.compile(r'"(?:completions|replicas)":(\d+)')
 _ALL: Final = 2**31 - 1
+_JOB_KINDS: Final = frozenset(each.declared.kind.name for each in READERS)
+_GROUP_KINDS: Final = frozenset((POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name))
+_OWNED_KINDS: Final = _JOB_KINDS | _GROUP_KINDS | {POD.name}
+_KINDS_WITH_USUAL_NAMES: Final = _JOB_KINDS - {"AppWrapper", "SparkApplication"}
+"""The user chooses the names of an AppWrapper's components, and of Spark's Pods."""
+_GROUP_NAME_PREFIXES: Final = ("", "pg-", "ray-")
+"""KAI and KubeRay put a word before the job's name. Kueue and others put the owner's kind there."""
 
 
 class _OwnedObject(NamedTuple):
@@ -39,7 +52,7 @@ class _OwnedObject(NamedTuple):
 def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
     """Return `Kind/namespace/name` of each object that the job has ever had, the job itself first."""
     subjects = dict.fromkeys([log_subject_of_job(job), *_current_subjects(cluster, job)])
-    others = set(_objects_named_after(cluster, job))
+    others = set(_objects_named_after(cluster, job, subjects))
     while owned := {each for each in others if not each.owners.isdisjoint(subjects)}:
         others -= owned
         subjects |= dict.fromkeys(
@@ -86,30 +99,15 @@ def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
         return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
 
-def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
-    log, part = cluster.log, job.name[:NAME_PREFIX_LENGTH]
-    kinds = {
-        POD.name,
-        POD_GROUP.name,
-        COMPOSITE_POD_GROUP.name,
-        WORKLOAD.name,
-        *(each.declared.kind.name for each in READERS),
-    }
-    own_kind, place = log_subject_of_job(job).partition("/")[0], f"{job.namespace}/"
-    names = {
-        kind: [
-            key.removeprefix(place)
-            for key in log.search_object_keys(kind, part, page=_ALL)
-            if key.startswith(place)
-        ]
-        for kind in sorted({own_kind, *kinds})
-    }
-    others = _other_jobs_with_own_names(cluster, job, names[own_kind])
+def _objects_named_after(cluster: Cluster, job: Ref, current: Iterable[str]) -> Iterator[_OwnedObject]:
+    log = cluster.log
+    own_kind = job.kind.partition(".")[0]
+    refs = [Ref.parse(each) for each in sorted(_subjects_with_name_of(log, job, current))]
+    others = _other_jobs_with_own_names(cluster, job, [ref.name for ref in refs if ref.kind == own_kind])
     subjects = [
-        f"{kind}/{place}{name}"
-        for kind in sorted(kinds)
-        for name in names[kind]
-        if not _is_named_after(others, name, is_pod=kind == POD.name)
+        ref.subject
+        for ref in refs
+        if ref.kind in _OWNED_KINDS and not _is_named_after(others, ref.name, is_pod=ref.kind == POD.name)
     ]
     for subject, stored in log.events_with_their_subject(subjects, until=log.head().position):
         if stored.type in (f"{subject.partition('/')[0]}Added", ObjectObserved.__name__):
@@ -121,6 +119,39 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
                 yield _OwnedObject(
                     subject, owner_subjects(metadata, job), group and f"{POD_GROUP.name}/{group}"
                 )
+
+
+def _subjects_with_name_of(log: EventLog, job: Ref, current: Iterable[str]) -> set[str]:
+    """Return the objects with the job's name in theirs.
+
+    The usual names are enough, unless the job's `current` objects or its own events show another name.
+    """
+    own_kind = job.kind.partition(".")[0]
+    part = job.name[:NAME_PREFIX_LENGTH]
+    if own_kind in _KINDS_WITH_USUAL_NAMES:
+        usual = _subjects_with_usual_names(log, own_kind, job.namespace, part)
+        related = set(current)
+        for stored in log.history(log_subject_of_job(job)):
+            related.update(decode_line(stored.line).subjects)
+        unusual = map(Ref.parse, related - usual - {log_subject_of_job(job)})
+        if not any(ref.kind in _OWNED_KINDS and part in ref.name for ref in unusual):
+            return usual
+    return {
+        f"{kind}/{key}"
+        for kind in _OWNED_KINDS | {own_kind}
+        for key in log.search_object_keys(kind, part, page=_ALL, namespace=job.namespace)
+    }
+
+
+def _subjects_with_usual_names(log: EventLog, job_kind: str, namespace: str, name: str) -> set[str]:
+    subjects: set[str] = set()
+    for kind in _OWNED_KINDS - _GROUP_KINDS:
+        subjects.update(log.subjects_with_prefix(f"{kind}/{namespace}/{name}"))
+    owner_kinds = {job_kind, *(subject.partition("/")[0] for subject in subjects)}
+    prefixes = [*_GROUP_NAME_PREFIXES, *(f"{kind.lower()}-" for kind in owner_kinds)]
+    for kind, prefix in product(_GROUP_KINDS, prefixes):
+        subjects.update(log.subjects_with_prefix(f"{kind}/{namespace}/{prefix}{name}"))
+    return subjects
 
 
 def _other_jobs_with_own_names(cluster: Cluster, job: Ref, names: Sequence[str]) -> set[str]:

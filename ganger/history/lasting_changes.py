@@ -43,7 +43,6 @@ from ganger.domain.workloads.read_kinds.policies import (
 )
 from ganger.history.gaps import gaps_between
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
-from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 
@@ -111,9 +110,8 @@ def read_lasting_changes(
 def _object_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:
     for name, kind in _KINDS.items():
         wanted = prefix if kind.namespaced else ""
-        logged = week.log.search_object_keys(kind.name, wanted, page=PAGE)
-        keys = chain(logged, week.state.other_objects.get(name, ()))  # the search misses those of a fork
-        yield from week.of_objects(name, (key for key in keys if key.startswith(wanted)))
+        subjects = week.log.subjects_with_prefix(f"{kind.name}/{wanted}")
+        yield from week.of_objects(name, (subject.partition("/")[2] for subject in subjects))
 
 
 def _gang_versions(week: RecentVersions, prefix: str) -> Iterator[Version]:

@@ -91,10 +91,12 @@ class UnwrittenLog(EventLog):
         return sorted(subject for subject in subjects if subject.startswith(prefix))
 
     def search_object_keys(
-        self, kind: str, part: str, *, page: int, newest_first: bool = False
+        self, kind: str, part: str, *, page: int, namespace: str | None = None, newest_first: bool = False
     ) -> Iterator[str]:
         named = (subject.partition("/") for subject in self._positions_by_subject(kind) if part in subject)
         keys = [key for of, _, key in named if of == kind and part in key]
+        if namespace is not None:
+            keys = [key for key in keys if key.startswith(f"{namespace}/")]
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
     def _read_matching_events(

@@ -47,13 +47,13 @@ def find_deleted_by_name(
     """Yield deleted Pods and groups whose name contains the text `part`: groups first, newest first."""
     for kind in kinds:
         present = records_of(state, kind.name)
-        keys = cluster.log.search_object_keys(kind.name, part, page=MAX_DELETED, newest_first=True)
+        keys = cluster.log.search_object_keys(
+            kind.name, part, page=MAX_DELETED, namespace=namespace, newest_first=True
+        )
         found = (
             _read_deleted_object(cluster, kind, key, state.position)
             for key in keys
-            if key not in present
-            and part in key.partition("/")[2]
-            and namespace in (None, key.partition("/")[0])
+            if key not in present and part in key.partition("/")[2]
         )
         yield from islice(filter(None, found), MAX_DELETED)
 

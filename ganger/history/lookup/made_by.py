@@ -2,8 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
-from itertools import islice
-from typing import Final
 
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
@@ -20,8 +18,6 @@ from ganger.history.lookup.find import (
     with_date_of_cut,
 )
 from ganger.worker.cluster import Cluster
-
-_MAX_DELETED_PODS: Final = 100
 
 
 def find_gangs_and_pods_of_job(
@@ -61,12 +57,6 @@ def find_gangs_and_pods_of_job(
             )
         owned = elsewhere
     return [FoundObject(each_kind, key, job_name) for each_kind, key in root_groups_or_pods_of(state, owned)]
-
-
-def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
-    """The newest deleted Pods of the workloads with this name."""
-    gone = islice(find_deleted_by_name(cluster, state, name, namespace, [POD]), _MAX_DELETED_PODS)
-    return [each for each in gone if OwnerMetadata.from_metadata(each.metadata).has_job_named(name)]
 
 
 def find_by_partial_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:

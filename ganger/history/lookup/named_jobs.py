@@ -64,23 +64,19 @@ class JobFinder:
             return self._shared_owner_or_matches(
                 find_gangs_and_pods_of_job(self._cluster, self._state, kind, name, self._namespace, only=True)
             )
-        except NotFound:
-            if not self._only and len(found := self._find_in_all_namespaces(word, name)) == 1:
+        except NotFound as error:
+            if self._only:
+                raise self._most_helpful_error(kind, name, error) from None
+            if len(found := self._find_in_all_namespaces(word, name)) == 1:
                 return found[0]
         try:
             return self._shared_owner_or_matches(
-                find_gangs_and_pods_of_job(
-                    self._cluster, self._state, kind, name, self._namespace, only=self._only
-                )
+                find_gangs_and_pods_of_job(self._cluster, self._state, kind, name, self._namespace)
             )
         except NotFound as error:
-            if not self._only and len(found := self._deleted_jobs(name, word, None)) == 1:
+            if len(found := self._deleted_jobs(name, word, None)) == 1:
                 return found[0]
-            raise (
-                self._find_missing_rbac_error(kind, name)
-                or self._not_found_error_with_hints(kind, name)
-                or error
-            ) from None
+            raise self._most_helpful_error(kind, name, error) from None
 
     def find_in_namespace(self, kind: str, name: str) -> NameMatch:
         """Find the job `kind/name`. The error reveals nothing about other namespaces."""
@@ -197,17 +193,26 @@ class JobFinder:
         deleted: list[Ref] = []
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _word_matches_kind(each, word)):
-            keys = log.search_object_keys(kind, name, page=MAX_DELETED, newest_first=True)
+            if in_part or namespace is None:
+                keys = log.search_object_keys(
+                    kind, name, page=MAX_DELETED, namespace=namespace, newest_first=True
+                )
+            else:
+                keys = iter([f"{namespace}/{name}"])
             refs = (Ref.parse(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
-            near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_job_deleted(ref))
-            deleted += islice(near, MAX_CANDIDATES + 1)
+            deleted += islice(filter(self._is_job_deleted, named), MAX_CANDIDATES + 1)
         return deleted
 
     def _is_job_deleted(self, ref: Ref) -> bool:
         events = self._cluster.log.history(ref.subject, until=self._state.position, newest_first=True)
         return ref not in self._jobs_in_namespace(ref.namespace) and any(
             each.type == "ObjectGone" for each in events
+        )
+
+    def _most_helpful_error(self, kind: str, name: str, error: NotFound) -> NotFound:
+        return (
+            self._find_missing_rbac_error(kind, name) or self._not_found_error_with_hints(kind, name) or error
         )
 
     def _find_missing_rbac_error(self, kind: str, name: str) -> NotFound | None:

@@ -36,10 +36,13 @@ def find_recorded_object(log: EventLog, kind: Kind, namespace: str, name: str, *
     """
     if not kind.namespaced:
         return Ref(kind.name, "", name)
+    in_namespace = Ref(kind.name, namespace, name)
+    if any(log.history(in_namespace.subject, limit=1)):
+        return in_namespace
     keys = (key.partition("/") for key in log.search_object_keys(kind.name, name, page=PAGE))
     homes = sorted({home for home, _, found in keys if found == name})
-    if namespace in homes or not homes:
-        return Ref(kind.name, namespace, name)
+    if not homes:
+        return in_namespace
     if len(homes) == 1 and not only:
         return Ref(kind.name, homes[0], name)
     message = f'{kind.resource} "{name}" not found; {found_in_namespaces_text(homes)}'

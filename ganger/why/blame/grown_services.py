@@ -7,7 +7,6 @@ DaemonSet, the Pods show it: a Pod that replaced another counts as old as that o
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from os.path import commonprefix
 from typing import Any, Final, NamedTuple
 
 from msgspec import UNSET
@@ -24,7 +23,6 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
-from ganger.store.log import PAGE
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.worker.object_views import manifest_in
@@ -209,10 +207,9 @@ def _owner_name(pod: Mapping[str, Any]) -> str:
 def _former_pods(case: Case, week: RecentVersions, namespace: str, owners: set[str]) -> Iterator[str]:
     """Yield the subjects of the Pods of `owners` that were deleted in the week. They begin with that name."""
     log, until = week.log, case.state.position
-    name = commonprefix(sorted(owners))  # noqa: RUF071 — these are no paths
-    prefix = f"{namespace}/{name[:_MAX_NAME_PREFIX]}"
-    keys = log.search_object_keys("Pod", prefix, page=PAGE)
-    gone = [f"Pod/{key}" for key in keys if key.startswith(prefix) and key not in case.state.pods]
+    prefixes = {f"Pod/{namespace}/{owner[:_MAX_NAME_PREFIX]}" for owner in owners}
+    pods = sorted({pod for prefix in prefixes for pod in log.subjects_with_prefix(prefix)})
+    gone = [pod for pod in pods if pod.removeprefix("Pod/") not in case.state.pods]
     recent = set()
     for subject, _ in log.events_with_their_subject(gone, after=week.after, until=until):
         week.stop()
