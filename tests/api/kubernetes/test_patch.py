@@ -363,6 +363,12 @@ def test_malformed_json_patch_operations_raise_only_client_errors(bound: Api, op
     assert current == bound.get(f"{NODES}/n")
 
 
+def test_retried_json_patch_gives_the_same_object() -> None:
+    patch = [{"op": "add", "path": "/list", "value": []}, {"op": "add", "path": "/list/-", "value": 1}]
+    change = _parse_patch(patch, JSON_PATCH, NODE)
+    assert [change({}), change({})] == [{"list": [1]}, {"list": [1]}]
+
+
 KEYS = st.sampled_from(["metadata", "spec", "status", "labels", "taints", "$patch", "x", "0", "-"])
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.sampled_from(["delete", "replace", "merge", "a", "n"]),
