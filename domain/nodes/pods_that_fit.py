@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.node_columns import AmountArray
+from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray
 
 
 def count_pods_that_fit(resources: Iterable[tuple[int, int]]) -> int:
@@ -22,7 +22,8 @@ def count_pods_that_fit_per_node(
     resources: Iterable[tuple[AmountArray, int]], limits: AmountArray
 ) -> NDArray[np.int64]:
     for free, request in resources:
-        limits = np.minimum(limits, free // request)
+        amounts = free.astype(np.object_) if request > MAX_INT64_AMOUNT else free
+        limits = np.minimum(limits, amounts // request)
     return np.maximum(limits, 0).astype(np.int64)
 
 

@@ -99,7 +99,7 @@ class IsolatedBids:
         The result is cached, except for queues with a topology flavor, where the Workload's own Pods may
         occupy nodes.
         """
-        alike = self._preemption_rank_key(workload, queue), msgspec.msgpack.encode(workload.pod_sets)
+        alike = self._preemption_rank_key(workload, queue), msgspec.json.encode(workload.pod_sets)
         if known := self._bids.get(alike):
             return known._replace(need=known.need._replace(workload=workload))
         bid = compute_flavors_and_victims(self.draft, workload, queue)

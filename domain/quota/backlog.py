@@ -43,7 +43,7 @@ class QueueBacklog:
         return (workload for alike in self._all.values() for _, workload in alike.heap)
 
     def add(self, workload: KueueWorkload) -> None:
-        key = msgspec.msgpack.encode((workload.priority, workload.pod_sets))
+        key = msgspec.json.encode((workload.priority, workload.pod_sets))
         if key not in self._all:
             asks = [(name, n * pods.count) for pods in workload.pod_sets for name, n in pods.requests.items()]
             self._all[key] = _Bucket(workload.priority, asks)

@@ -250,7 +250,7 @@ class QuotaCycles:
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
         age = workload.queue_order_time_us if queue.within_cluster_queue == "LowerOrNewerEqualPriority" else 0
-        alike = queue.name, workload.priority, age, msgspec.msgpack.encode(workload.pod_sets)
+        alike = queue.name, workload.priority, age, msgspec.json.encode(workload.pod_sets)
         if failed := self._failed.get(alike):
             return failed._replace(need=failed.need._replace(workload=workload))
         bid = compute_flavors_and_victims(self.draft, workload, queue)

@@ -145,7 +145,7 @@ class _QueueVariant:
 
     @cached_property
     def compressed_load(self) -> bytes:
-        return zstandard.compress(msgspec.msgpack.encode(self.load))
+        return zstandard.compress(msgspec.json.encode(self.load))
 
     def runs_by_node_count(self, policy: str) -> dict[int, GoalRun]:
         """Return the runs under `policy` that have a constant number of nodes, by that number."""
@@ -353,7 +353,7 @@ def _execute_run(
     if version != SCHEDULER:  # a worker can join later
         raise CannotPlan(f"a Dask worker has {SCHEDULER}, but this is {version}")
     gc.set_threshold(50_000)
-    load = msgspec.msgpack.decode(zstandard.decompress(packed), type=Load)
+    load = msgspec.json.decode(zstandard.decompress(packed), type=Load)
     require_memory_for_run(load, len(load.nodes) - len(pool) + name.nodes)
     ends: list[tuple[Mapping[int, int], PodWaitTracker]] = []
     run = simulate_load(

@@ -166,7 +166,8 @@ def _last_blocker_times_per_slot(
     """Return, for each of `most` Pod slots on a node, the start and deadline of the last Pod blocking it."""
 
     def count_fitting_pods(available: Sequence[int]) -> int:
-        return min(most, *(has // each for has, (_, each) in zip(available, requests, strict=True)))
+        room = min(has // each for has, (_, each) in zip(available, requests, strict=True))
+        return min(max(room, 0), most)
 
     places = [(0, HAS_ROOM)] * count_fitting_pods(free)
     for each in endings:

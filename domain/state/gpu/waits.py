@@ -17,6 +17,9 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity, QueueGate
 from ganger.domain.state.state import State
 
+_MAX_GPUS = 2**64 - 1
+"""The largest number that a snapshot can store. Larger requests have the same rank in the queue."""
+
 
 def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
     """Set the gate of `entity`, and the fields by which the policy orders it: its GPUs and its wait."""
@@ -24,7 +27,7 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
     if policy is not None and entity.gate is not None and gate is None:
         entity.timestamp = at  # its wait counts from the removal of its last gate
     entity.gate = gate
-    entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
+    entity.gpus = min(gpus, _MAX_GPUS) if policy is not None and policy.order != OLDEST else 0
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)
 
 

@@ -83,7 +83,7 @@ def inadmissible_job_reasons(load: Load) -> dict[int, InadmissibleReason]:
     for number, job in enumerate(load.jobs if load.queues else ()):
         if job.workload is not None and not job.is_already_running:
             workload, first = jobs.workload_of(job, number), max(bisect_right(times, job.created_us) - 1, 0)
-            alike = msgspec.msgpack.encode((first, workload.namespace, workload.queue, workload.pod_sets))
+            alike = msgspec.json.encode((first, workload.namespace, workload.queue, workload.pod_sets))
             if alike not in reason_cache:
                 is_hopeless = all(_find_inadmissible_reason(draft, workload) for draft in drafts[first:])
                 reason_cache[alike] = _find_inadmissible_reason(drafts[-1], workload) if is_hopeless else None

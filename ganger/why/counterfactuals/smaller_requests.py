@@ -61,7 +61,8 @@ def _candidate_lower_requests(context: SearchContext, resource: str, request: in
     """
     if resource in _STEPS or resource.startswith("hugepages-"):
         step = _rounding_step(resource, request)
-        return range((request - 1) // step * step, 0, -step)
+        highest = min(request - 1, 2**62)  # the length of a range must fit 64 bits
+        return range(highest // step * step, 0, -step)
     nodes = context.state.nodes
     whole = {int(nodes.facts(name).allocatable.get(resource, 0)) for name in nodes.names()}
     usual = {*whole, *(2**power for power in range(request.bit_length()))}

@@ -12,7 +12,7 @@ from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS, Amount
-from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask, NodeColumns, amount_array
+from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import NodeTrait
@@ -129,10 +129,7 @@ class NodeCapacity:
         return rows
 
     def _count_pods(self, shape: PodShape, free: dict[str, AmountArray]) -> AmountArray:
-        limits = []
-        for resource, amounts in free.items():
-            request = request_of(shape, resource)
-            limits.append((amounts.astype(object) if request > MAX_INT64_AMOUNT else amounts, request))
+        limits = [(amounts, request_of(shape, resource)) for resource, amounts in free.items()]
         return count_pods_that_fit_per_node(limits, self.access(shape).allowed * _UNLIMITED)
 
 

@@ -211,9 +211,8 @@ class NodeSuitability:
         if not any(elsewhere):
             return FreeAmounts(best, in_cluster, 0)
         if best <= max(elsewhere):
-            left = np.maximum(free - self.fitting_pods_per_node * int(finding.asked), 0)[
-                ~self._unusable_nodes
-            ].tolist()
+            taken = self.fitting_pods_per_node.astype(np.object_) * int(finding.asked)  # can exceed 64 bits
+            left = np.maximum(free - taken, 0)[~self._unusable_nodes].tolist()
             best = min(best, max(left, default=0))
         return FreeAmounts(best, max(in_cluster - sum(elsewhere), best), sum(elsewhere))
 
