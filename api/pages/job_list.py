@@ -15,6 +15,7 @@ from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
 from ganger.domain.describing.contention import pod_start_time
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.gpus.cards import to_card_count
@@ -60,6 +61,8 @@ class _JobListRow(NamedTuple):
 
     @property
     def gpu_figure(self) -> str:
+        if self.cause and self.cause.code == Code.CONTROLLER_CHECK_FAILED:
+            return "not known"
         return format_gpus(self.gpus)
 
     @property

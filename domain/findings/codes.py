@@ -7,6 +7,7 @@ class Code:
     """The stable codes of findings in the JSON output, each of the form `stage.cause`."""
 
     CONTROLLER_CHILD_FAILED: Final = "controller.childFailed"
+    CONTROLLER_CHECK_FAILED: Final = "controller.checkFailed"
     CONTROLLER_CIRCLE: Final = "controller.circle"
     CONTROLLER_DEADLINE_EXCEEDED: Final = "controller.deadlineExceeded"
     CONTROLLER_DELETED: Final = "controller.deleted"

@@ -86,6 +86,14 @@ groups:
         annotations:
           summary: The jobs of {{ $labels.cluster }} are not being checked, so alerts about them may be wrong.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
+      # The check of a job fails, so GangerJobStuck misses that job. `kubectl logs` has the error.
+      - alert: GangerJobCheckFails
+        expr: max by (cluster) (ganger_unstarted_jobs{code="controller.checkFailed"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: ganger fails to check some jobs of {{ $labels.cluster }}, which may be stuck.
+          page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       # No recorder or scheduler answers. `kubectl describe` its Pod; after OOMKilled, raise the memory limit. If
       # another cluster answers, this alert ends after a day.
       - alert: GangerRecorderDown

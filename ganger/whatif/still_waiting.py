@@ -15,6 +15,7 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.checks.runner import findings_of
 from ganger.why.explaining.explain import explain
+from ganger.why.waiting.failed_checks import CheckGuard
 
 _MOST_DIAGNOSES: Final = 20
 """A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""
@@ -135,7 +136,9 @@ class WaitingJobs:
     def _main_cause(self, entity: str) -> _Cause:
         if entity not in self._causes:
             ref = Ref.parse(entity)
-            first = next(iter(self._stopped.get(entity) or findings_of(case_in_fork(self._fork, ref))), None)
+            with CheckGuard(ref) as guard:
+                findings = self._stopped.get(entity) or findings_of(case_in_fork(self._fork, ref))
+            first = guard.failure or next(iter(findings), None)
             if first is None:
                 self._causes[entity] = _Cause(self._verdict_of(entity), None, None)
             else:

@@ -169,6 +169,19 @@ tests:
             exp_annotations:
               summary: The jobs of prod are not being checked, so alerts about them may be wrong.
               page: https://ganger.example.com/clusters/prod/ui/why
+  - name: the check of one job fails
+    interval: 1m
+    input_series:
+      - series: ganger_unstarted_jobs{cluster="prod", code="controller.checkFailed", outlook="unknown"}
+        values: 1x10
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: GangerJobCheckFails
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: prod}
+            exp_annotations:
+              summary: ganger fails to check some jobs of prod, which may be stuck.
+              page: https://ganger.example.com/clusters/prod/ui/why
   - name: a recorder that is down alerts for its cluster, although another cluster answers
     interval: 1m
     input_series:

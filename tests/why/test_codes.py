@@ -15,7 +15,7 @@ CODE = re.compile(rf"(?:{'|'.join(Stage)})\.[a-z][A-Za-z]*")
 IN_QUOTES = re.compile(rf"[\"']({CODE.pattern})[\"']")
 DECLARED = {value for name, value in vars(Code).items() if name.isupper()}
 OF_CHECKS = {code for stage in Stage for check in checks_of(stage) for code in check.codes}
-OF_RUNNER = {Code.CONTROLLER_PODS_NOT_READ}
+OF_RUNNER = {Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_CHECK_FAILED}
 STAGE_FOLDERS = {REPO / "ganger" / "why" / "checks" / stage for stage in Stage}
 
 

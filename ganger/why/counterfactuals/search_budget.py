@@ -18,7 +18,7 @@ _OVERHEAD: Final = 5_000
 """A decision in an empty cluster takes about as long as so many objects add to it."""
 
 SURVIVED_ERRORS: tuple[type[Exception], ...] = (Exception,)
-"""The errors that cost only one remedy. The tests survive none."""
+"""The errors that cost only one remedy, or one row of a list. The tests survive none."""
 
 
 def decision_limit_for_size(objects: int) -> int:

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import Gpus
@@ -31,6 +32,7 @@ from ganger.store.log import EventLog
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
+from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.worker.cluster import Cluster
 
@@ -138,17 +140,23 @@ class JobsByCause:
             jobs = checked[place] = {}
             for case in map(many.case_of, all_jobs(self._cluster, state, place)):
                 between_jobs()
-                if not is_obviously_running(case):
-                    job = jobs[case.ref] = _earlier_check_if_same_uid(case, earlier.get(case.ref))
-                    if _needs_recheck(job, now) or _is_job_affected(case, job, changes):
-                        outdated.append(case)
+                with CheckGuard(case.ref) as guard:
+                    if not is_obviously_running(case):
+                        job = jobs[case.ref] = _earlier_check_if_same_uid(case, earlier.get(case.ref))
+                        if _needs_recheck(job, now) or _is_job_affected(case, job, changes):
+                            outdated.append(case)
+                if guard.failure:
+                    jobs[case.ref] = _failed_check(case, earlier.get(case.ref))
         self._checked = {place: jobs for place, jobs in checked.items() if jobs}
         # 2. Check them. A Case is dropped at once, since it caches its analysis.
         while outdated:
             between_jobs()
             jobs = checked[(case := outdated.popleft()).ref.namespace]
-            cause = _find_job_cause(many, case, jobs[case.ref].cause)
-            jobs[case.ref] = _CheckedJob(now, _uid_of(case), _object_names_in(case), cause)
+            with CheckGuard(case.ref) as guard:
+                cause = _find_job_cause(many, case, jobs[case.ref].cause)
+                jobs[case.ref] = _CheckedJob(now, _uid_of(case), _object_names_in(case), cause)
+            if guard.failure:
+                jobs[case.ref] = _failed_check(case, jobs[case.ref])
         self._position = state.position
 
 
@@ -157,6 +165,14 @@ def _earlier_check_if_same_uid(case: Case, earlier: _CheckedJob | None) -> _Chec
     return (
         earlier if earlier is not None and earlier.uid == uid else _CheckedJob(None, uid, frozenset(), None)
     )
+
+
+def _failed_check(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
+    """Return the entry of a job whose check has failed. A known start of its wait is retained."""
+    job = earlier or _CheckedJob(None, "", frozenset(), None)
+    since = job.cause.since if job.cause else case.now
+    cause = JobWithCause(case.ref, Code.CONTROLLER_CHECK_FAILED, Outlook.UNKNOWN, 0, since)
+    return job._replace(at=case.now, cause=cause)
 
 
 def _is_job_affected(case: Case, job: _CheckedJob, changes: _ChangesSince) -> bool:

@@ -39,6 +39,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.explaining.members_that_differ import cause_of_member_mismatch
 from ganger.why.trial.admitted_gangs import planned_size_and_priority
+from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.worker.cluster import Cluster
 
 _LANES = (BINDING, *Lane)
@@ -183,7 +184,10 @@ def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
     If ganger knows no remedy, the queue's own message is used, since it is more informative.
     """
     checks = (each for each in checks_of(Stage.QUEUE) if each.applies(case))
-    first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
+    with CheckGuard(case.ref) as guard:
+        first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
+    if guard.failure:
+        return f"when {gang.system.lets_go}: {Audience().render(guard.failure.summary)}"
     why = gang.said.message
     if first is not None:
         ours = Audience().render(join_phrases(first.facts, "; "))

@@ -2,15 +2,16 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from msgspec import UNSET
 
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
 from ganger.domain.describing.figures import LogMoment, ObjectRef
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.findings.shown import render_finding
+from ganger.domain.findings.shown import JobCounts, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import rfc3339_micro
@@ -28,6 +29,7 @@ from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.case.case import Case
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
+from ganger.why.waiting.failed_checks import CheckGuard
 from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
@@ -82,6 +84,7 @@ def unstarted_jobs_overview(
         unchecked=limit.refused,
         lacks=(
             *([_unchecked_jobs_note(limit.refused)] if limit.refused else ()),
+            *_failed_checks_notes(items),
             *_incompleteness_notes(state, namespace, recorded),
             *(() if has_pods else (f"{NO_PODS_MESSAGE}. So a job that is not listed may wait, too",)),
         ),
@@ -104,24 +107,33 @@ def unstarted_jobs(
     """Return the visible jobs that are not known to have started, in one namespace or (None) in all.
 
     They are grouped by their main finding's code, largest group first. `on_started` is called for each
-    started job. Jobs beyond the time `limit` are skipped. `state` must not change.
+    started job. Jobs beyond the time `limit` are skipped. A job whose check fails has that failure as its
+    finding. `state` must not change.
     """
-    many, open_cases = ManyJobs(cluster, state, now), list[tuple[int, Case]]()
-    for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
-        if is_obviously_running(case := many.case_of(ref)):
-            on_started(case)
-        else:
-            open_cases.append((place, case))
-    open_cases.sort(key=lambda each: (_created_us(each[1]), each[0]), reverse=True)
+    many = ManyJobs(cluster, state, now)
+    open_cases: list[tuple[int, int, Case]] = []
     unstarted = {}
+    for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
+        case = many.case_of(ref)
+        with CheckGuard(ref) as guard:
+            if is_obviously_running(case):
+                on_started(case)
+            else:
+                open_cases.append((_created_us(case), place, case))
+        if guard.failure:
+            unstarted[place] = _build_unchecked_job(case, guard.failure)
+    open_cases.sort(reverse=True)
     while open_cases:  # the oldest first. A Case is dropped at once, since it caches its analysis.
-        place, case = open_cases.pop()
+        _, place, case = open_cases.pop()
         if limit is not None and not limit.allows_another():
             continue
-        if has_started(*(checked := many.run_checks(case))):
-            on_started(case)
-        else:
-            unstarted[place] = _build_unstarted_job(*checked, sees)
+        with CheckGuard(case.ref) as guard:
+            if has_started(*(checked := many.run_checks(case))):
+                on_started(case)
+            else:
+                unstarted[place] = _build_unstarted_job(*checked, sees)
+        if guard.failure:
+            unstarted[place] = _build_unchecked_job(case, guard.failure)
     sizes = Counter(each.code for each in unstarted.values())
     return [
         unstarted[at]
@@ -135,10 +147,6 @@ def _created_us(case: Case) -> int:
 
 def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
     audience = Audience(case.ref.namespace, sees)
-    if case.record is not None:
-        about, uid = Ref.parse(case.record.subject), case.record.uid
-    else:
-        about, uid = case.ref, case.job.parts[0].uid
     since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
     prospect = prospect_of(case, findings)
     findings = lasting_cause_first(case, with_outlook(case, findings), prospect)
@@ -151,8 +159,38 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         started=has_started(case, findings),
         findings=tuple(render_finding(each, audience) for each in findings),
         outlook=prospect.outlook,
-        object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
+        object=_object_to_ask_about(case),
     )
+
+
+def _build_unchecked_job(case: Case, failure: Finding) -> UnstartedJob:
+    """Return the row of a job whose check has failed. If even its Pods cannot be counted, they are 0."""
+    kind, namespace, name = case.ref.kind, case.ref.namespace, case.ref.name
+    counts = JobCounts(kind=kind, namespace=namespace, name=name, wanted=None, created=0, bound=0, running=0)
+    about = ObjectRef(kind=kind, namespace=namespace, name=name, uid="")
+    with CheckGuard(case.ref):
+        counts = job_pod_counts(case)
+        about = _object_to_ask_about(case)
+    return UnstartedJob(
+        job=counts,
+        started=None,
+        findings=(render_finding(failure, Audience(namespace)),),
+        outlook=Outlook.UNKNOWN,
+        object=about,
+    )
+
+
+def _object_to_ask_about(case: Case) -> ObjectRef:
+    if case.record is not None:
+        about, uid = Ref.parse(case.record.subject), case.record.uid
+    else:
+        about, uid = case.ref, case.job.parts[0].uid
+    return ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid)
+
+
+def _failed_checks_notes(jobs: Iterable[UnstartedJob]) -> Iterator[str]:
+    if failed := sum(job.code == Code.CONTROLLER_CHECK_FAILED for job in jobs):
+        yield f"ganger failed to check {count_noun(failed, 'job')}, whose cause and GPUs are unknown"
 
 
 def _unchecked_jobs_note(jobs: int) -> str:
