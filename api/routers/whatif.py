@@ -15,16 +15,21 @@ from ganger.api.errors import bad_value_error, pydantic_error_to_bad_request
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, openapi_responses, request_body_schema
 from ganger.api.url_parameters import AT_HELP, parse_moment
+from ganger.domain.errors import BadRequest
 from ganger.history.times.moments import parse_duration_us
 from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodeCopies
+from ganger.whatif.submissions import count_missing_pods
 from ganger.whatif.unknown_kinds import results_for_unknown_job_kinds
 from ganger.whatif.whatif import DEADLINE_S, WhatIf, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
+
+MAX_PODS = 1_000_000
+"""The most new Pods of the jobs of one request. About half as many can be checked before the deadline."""
 
 
 class ObjectToDelete(RequestBody, extra="forbid"):
@@ -99,7 +104,13 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
         outcomes += delete_from_fork(
             fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds]
         )
-        return outcomes + apply_to_fork(fork, strip_version_fields(question.apply))
+        applied = apply_to_fork(fork, strip_version_fields(question.apply))
+        if (pods := count_missing_pods(fork, applied)) > MAX_PODS:
+            raise BadRequest(
+                f"apply: Invalid value: jobs with {pods:,} new Pods: must be at most {MAX_PODS:,} Pods;"
+                " submit fewer jobs at a time"
+            )
+        return outcomes + applied
 
     return whatif(
         cluster,

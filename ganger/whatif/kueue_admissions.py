@@ -4,7 +4,7 @@ In the changed fork, evicted Workloads lose their Pods at once, and admitted one
 do in both forks is done in neither.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
@@ -77,7 +77,7 @@ class AdmissionComparison:
     def is_kueue_involved(changed: Fork, outcomes: Sequence[RequestOutcome]) -> bool:
         return has_cluster_queues(changed.state) or any(each.kind.group == KUEUE_GROUP for each in outcomes)
 
-    def evict_and_admit(self) -> dict[Ref, Submission | None]:
+    def evict_and_admit(self, may_submit: Callable[[], bool]) -> dict[Ref, Submission | None]:
         """Carry out in the changed fork the evictions and admissions that differ between the forks.
 
         Returns the jobs that must not be submitted again, each with its Submission, or None if it has none.
@@ -95,6 +95,9 @@ class AdmissionComparison:
             if (ref := self._job_ref(key)) is not None and (
                 key in turns.admitted or key not in turns.evicted
             ):
+                if not may_submit():
+                    self._submissions[key] = Submission.skipped(ref)
+                    continue
                 answer = self._admission_decision(key, has_quota=key in with_quota)
                 self._submissions[key] = submit_job(
                     self._without, fork, ref, answer, written=self._written.get(ref), server=self._server
@@ -112,7 +115,7 @@ class AdmissionComparison:
             if not is_out and (ref := self._job_ref(key)) is not None:
                 yield ref
 
-    def workload_outcomes(self) -> Iterator[WorkloadOutcome]:
+    def workload_outcomes(self, *, complete: bool) -> Iterator[WorkloadOutcome]:
         """Yield an outcome for each Workload whose admission or fit differs between the two forks."""
         turns = self._turns
         changed, without = self._changed.state.member_counts(), self._without.state.member_counts()
@@ -127,7 +130,7 @@ class AdmissionComparison:
                 continue
             because = turns.unknown.get(key, "")
             if quota and key in self._submissions:
-                result = self._submissions[key].final_result(self._changed)
+                result = self._submissions[key].final_result(self._changed, complete=complete)
                 fits, because = result.starts, "" if result.starts else result.cause
             yield WorkloadOutcome(
                 workload=key,

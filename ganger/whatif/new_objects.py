@@ -45,7 +45,11 @@ MAX_SINGLE_PODS: Final = 100
 
 
 def admit_new_objects(
-    without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], accepted: Container[str] = ()
+    without: Fork,
+    changed: Fork,
+    outcomes: Sequence[RequestOutcome],
+    accepted: Container[str],
+    may_submit: Callable[[], bool],
 ) -> list[Submission]:
     """Simulate admission of new jobs and Pods; return a Submission per bare Pod. May raise BadRequest.
 
@@ -74,6 +78,8 @@ def admit_new_objects(
     gated: list[Manifest] = []
     submissions = [
         _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
+        if may_submit()
+        else Submission.skipped(_pod_ref(pod))
         for pod in pods[:MAX_SINGLE_PODS]
     ]
     doubts = {

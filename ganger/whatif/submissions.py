@@ -3,7 +3,7 @@
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
@@ -29,7 +29,7 @@ from ganger.whatif.controller_objects import needs_change_or_is_unknown, simulat
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
-from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.submitted_jobs import STOPPED_BY_DEADLINE, SubmittedJob
 from ganger.whatif.unchecked import (
     adjust_for_extender,
     job_assumption_sentences,
@@ -42,6 +42,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import Cluster
 
 _MAX_DOUBTS: Final = 3
 _STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
@@ -77,6 +78,11 @@ class Submission(NamedTuple):
     blocked: Case | None = None
     dry_run: AdmittedPods = AdmittedPods(())
 
+    @classmethod
+    def skipped(cls, ref: Ref) -> "Submission":
+        """Return the Submission of a job whose turn came after the deadline."""
+        return cls(ref, (), 1, STOPPED_BY_DEADLINE)
+
     @property
     def is_blocked_before_scheduling(self) -> bool:
         return self.is_queued or self.blocked is not None or _blocks_pod_creation(self.findings)
@@ -91,7 +97,7 @@ class Submission(NamedTuple):
             else case_in_fork(fork, self.ref)
         )
 
-    def _placement_result(self, case: Case) -> tuple[bool, Sequence[Finding]]:
+    def _placement_result(self, case: Case, complete: bool) -> tuple[bool, Sequence[Finding]]:
         """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
         placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
@@ -103,7 +109,7 @@ class Submission(NamedTuple):
         ]
         if placed >= min(self.needed, case.job.needed or self.needed):
             return True, lasting
-        found = findings_of(case) if case.job.pods else ()
+        found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
         late = [
             each
@@ -114,10 +120,15 @@ class Submission(NamedTuple):
         ]
         return False, [*lasting, *late] if late else self.findings
 
-    def final_result(self, fork: Fork) -> SubmittedJob:
-        """Return whether the job starts, and its findings, at the end of `fork`."""
+    def final_result(self, fork: Fork, *, complete: bool) -> SubmittedJob:
+        """Return whether the job starts, and its findings, at the end of `fork`.
+
+        Unless the simulation is `complete`, Pods without a node prove nothing, and are not diagnosed.
+        """
         case = None if self.is_blocked_before_scheduling else self.case_for_fork(fork)
-        is_placed, findings = (False, self.findings) if case is None else self._placement_result(case)
+        is_placed, findings = (
+            (False, self.findings) if case is None else self._placement_result(case, complete)
+        )
         findings, more = adjust_for_extender(at, findings) if (at := case or self.blocked) else (findings, "")
         audience = Audience(self.ref.namespace)
         shown = (each for each in findings if not (self.not_judged and each.leaves_placement_open))
@@ -130,7 +141,7 @@ class Submission(NamedTuple):
         if case is not None and is_placed and not doubt and (role := _role_without_bound_pod(case.job.pods)):
             doubt = f"enough Pods fit for its minimum, but no Pod of {role} does"
         untested = (replace(one, commands=()) for each in self.dry_run.refusals for one in each.remedies)
-        return SubmittedJob(
+        job = SubmittedJob(
             kind=self.ref.kind,
             namespace=self.ref.namespace,
             name=self.ref.name,
@@ -141,6 +152,7 @@ class Submission(NamedTuple):
             would_help=render_remedies(untested, audience),
             warnings=self.dry_run.notes,
         )
+        return job if complete else job.with_deadline_exceeded()
 
 
 def submit_changed_jobs(
@@ -149,12 +161,16 @@ def submit_changed_jobs(
     outcomes: Iterable[RequestOutcome],
     queued: Mapping[Ref, Submission | None],
     server: PodDryRun | None,
-) -> list[Submission]:
+    may_submit: Callable[[], bool],
+) -> Iterator[Submission]:
     """Simulate the controller of each applied job, in order, reusing any Submission in `queued`."""
-    jobs = job_manifests_among(outcomes)
-    return [
-        queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref], server=server) for ref in jobs
-    ]
+    for ref, written in job_manifests_among(outcomes).items():
+        if submission := queued.get(ref):
+            yield submission
+        elif may_submit():
+            yield submit_job(without, changed, ref, written=written, server=server)
+        else:
+            yield Submission.skipped(ref)
 
 
 def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
@@ -166,8 +182,18 @@ def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping
     }
 
 
+def count_missing_pods(cluster: Cluster, applied: Iterable[RequestOutcome]) -> int:
+    """Count the Pods that the `applied` jobs lack."""
+    cases = (Case(cluster, cluster.state, cluster.clock.now(), ref) for ref in job_manifests_among(applied))
+    return sum(role.number for case in cases for role in case.job.missing)
+
+
 def resubmit_blocked_jobs(
-    without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
+    without: Fork,
+    changed: Fork,
+    outcomes: Sequence[RequestOutcome],
+    queued: Container[Ref],
+    late: Callable[[], bool],
 ) -> Iterator[Submission]:
     """Resubmit existing jobs that could not create Pods, where the change may have freed quota."""
     readers = readers_in(changed.state)
@@ -185,6 +211,8 @@ def resubmit_blocked_jobs(
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
     for namespace in [""] if "" in places else sorted(places):
         for ref in all_jobs(without.cluster, without.state, namespace or None):
+            if late():
+                return
             before = case_in_fork(without, ref)
             if (
                 ref not in changed_jobs

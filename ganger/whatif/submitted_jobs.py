@@ -26,6 +26,7 @@ class DryRun(WhatIfPart, frozen=True, kw_only=True):
 
 
 NOT_ASKED: Final = DryRun()
+STOPPED_BY_DEADLINE: Final = "the deadline stopped the simulation before an answer"
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
@@ -86,4 +87,4 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
         if self.starts is not False or stages - {Stage.SCHEDULING}:
             return self
-        return replace(self, starts=None, not_judged="the deadline stopped the simulation before an answer")
+        return replace(self, starts=None, not_judged=STOPPED_BY_DEADLINE)

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import product, zip_longest
+from itertools import count, product, zip_longest
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
@@ -196,6 +196,15 @@ def whatif(
     """
     nodes.validate_new_node_count()
     ends = time.monotonic() + deadline_s
+    turns = count()
+
+    def is_past_deadline() -> bool:
+        return time.monotonic() > ends or unwanted()
+
+    def may_submit() -> bool:
+        """Return whether there is time for one more job. The first job is always checked."""
+        return next(turns) == 0 or not is_past_deadline()
+
     if save is not None:
         _validate_new_stream_name(parent, save)
     moment = _moment_of_fork(parent, head := parent.log.head(), at)
@@ -205,23 +214,23 @@ def whatif(
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
     drain = Drain(changed, without.state, set(nodes.drain))
-    single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted)
+    single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted, may_submit)
     kueue = (
         AdmissionComparison(without, changed, outcomes, pod_dry_run)
         if AdmissionComparison.is_kueue_involved(changed, outcomes)
         else None
     )
-    queued = kueue.evict_and_admit() if kueue else {}
-    released = list(resubmit_blocked_jobs(without, changed, outcomes, queued))
-    submissions = [*submit_changed_jobs(without, changed, outcomes, queued, pod_dry_run), *single_pods]
+    queued = kueue.evict_and_admit(may_submit) if kueue else {}
+    released = list(resubmit_blocked_jobs(without, changed, outcomes, queued, is_past_deadline))
+    submissions = [
+        *submit_changed_jobs(without, changed, outcomes, queued, pod_dry_run, may_submit),
+        *single_pods,
+    ]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
     _use_published_policy(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
-
-    def is_past_deadline() -> bool:
-        return time.monotonic() > ends or unwanted()
 
     recorded, complete = None, True
     if moment.position < head.position:
@@ -261,7 +270,7 @@ def whatif(
         held=tuple(
             gated_gang_outcomes(without, changed, kueue.groups_with_changed_decision() if kueue else ())
         ),
-        admissions=tuple(kueue.workload_outcomes()) if kueue else (),
+        admissions=tuple(kueue.workload_outcomes(complete=complete)) if kueue else (),
         still_waiting=tuple(map(waiting.verdict_and_cause_of, unaffected[:_MOST_WAITING])),
         not_judged=tuple(_uncertain_starts(trackers[1])),
         unread_pods=_has_unread_namespaces(without.state),
@@ -321,12 +330,14 @@ def _use_published_policy(
 def _submission_result(
     submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
 ) -> SubmittedJob:
-    job, case = submission.final_result(changed), submission.case_for_fork(changed)
+    job = submission.final_result(changed, complete=complete)
+    case = submission.case_for_fork(changed)
     view = JobView(submission.ref) if case is None else case.job
     entities = {each.subject for each in view.groups}
     entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
-    job = replace(job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})))
-    return job if complete else job.with_deadline_exceeded()
+    return replace(
+        job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject}))
+    )
 
 
 def _with_warnings_and_doubts(

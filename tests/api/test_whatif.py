@@ -3,6 +3,7 @@ from typing import Any
 import pytest
 
 from support.objects.build import group, node, pod
+from support.objects.job_objects import batch_job
 from support.running.api_world import GANGER_V1, GROUPS, NODES, PODS, Api
 
 
@@ -126,3 +127,25 @@ def test_whatif_add_cordon_and_drain_report_which_jobs_start_or_stop(full: Api) 
     assert full.client.post(f"{GANGER_V1}/whatif", json={"drain": ["x"]}).status_code == 404
     none = {"addNodes": [{"count": 0, "like": "n1"}]}
     assert full.client.post(f"{GANGER_V1}/whatif", json=none).status_code == 400
+
+
+def _jobs(number: int, pods: int) -> list[Any]:
+    template = {"spec": pod("p", cpu="1")["spec"] | {"restartPolicy": "Never"}}
+    return [batch_job(f"j{index}", parallelism=pods, template=template) for index in range(number)]
+
+
+def test_whatif_refuses_jobs_with_too_many_pods_in_all(full: Api) -> None:
+    reply = full.client.post(f"{GANGER_V1}/whatif", json={"apply": _jobs(51, 20_000)})
+    assert reply.status_code == 400
+    assert "jobs with 1,020,000 new Pods: must be at most 1,000,000" in reply.json()["message"]
+
+
+@pytest.mark.parametrize("has_left", [False, True], ids=["deadline", "client has left"])
+def test_whatif_stops_submitting_jobs(full: Api, monkeypatch: pytest.MonkeyPatch, has_left: bool) -> None:
+    monkeypatch.setattr("ganger.api.routers.whatif.has_disconnected", lambda _: has_left)
+    answer = _ask(full, {"apply": _jobs(3, 2), "deadlineSeconds": 30 if has_left else 0})
+    assert not answer["complete"]
+    assert len(answer["differences"]) == 2, "only the first job has Pods"
+    assert [(job["starts"], "deadline" in job["notJudged"]) for job in answer["submitted"]] == [
+        (None, True)
+    ] * 3

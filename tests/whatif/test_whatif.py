@@ -1,6 +1,7 @@
 """`whatif` compares the outcomes with and without a change."""
 
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,13 +19,17 @@ from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins
 from ganger.store.verify import verify_log
 from ganger.testing.manifests import configuration
+from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.forking.outcomes import EntityOutcome, Victim
 from ganger.whatif.whatif import WhatIf, whatif
 from ganger.why.question import why
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
+from support.objects.job_objects import batch_job
+from support.questions.asking import preempted_job
 from support.running.live_cluster import Live
+from support.running.observed import added, observed
 
 NODE = kind_named("node")
 HIGH = {
@@ -402,3 +407,22 @@ def test_verify_detects_hash_mismatch_between_fork_and_parent(live: Live) -> Non
 
     with pytest.raises(CorruptLog, match="this fork and its parent 'default' must have the same event here"):
         verify_log(Cluster.open(live.cluster.log.store, "kept", clock=live.clock).log)
+
+
+@pytest.mark.parametrize("kind", ["Job", "Pod"])
+@pytest.mark.parametrize("is_queued", [False, True])
+def test_no_verdict_on_what_a_real_cluster_gets_after_the_deadline(
+    tmp_path: Path, kind: str, is_queued: bool
+) -> None:
+    objects = preempted_job()
+    queue = next(each["metadata"] for each in objects if each["kind"] == "LocalQueue")
+    labels = {"kueue.x-k8s.io/queue-name": queue["name"]} if is_queued else {}
+    single = pod("p", cpu="1m", restartPolicy="Never")
+    model = single if kind == "Pod" else batch_job(template={"spec": single["spec"]})
+    metadata = {"namespace": queue["namespace"], "labels": labels}
+    manifests = [model | {"metadata": metadata | {"name": name}} for name in "abc"]
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        result = whatif(cluster, lambda fork: apply_to_fork(fork, manifests), deadline_s=0)
+    first, *others = result.submitted
+    assert first.starts is not False
+    assert [(job.starts, "deadline" in job.not_judged) for job in others] == [(None, True)] * 2
