@@ -1,6 +1,7 @@
 """Gantt charts of jobs: those that had the nodes while a gang or a Pod waited, and the longest waits."""
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from heapq import nlargest
 from itertools import accumulate, pairwise
 from typing import Final
@@ -9,7 +10,7 @@ from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
 from ganger.api.pages.formatting import amount_with_unit, display_name, format_url_time
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
-from ganger.api.pages.page_cache import PageCache
+from ganger.api.pages.page_cache import PageCache, make_timeout_check
 from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.kinds import kind_named
@@ -19,7 +20,8 @@ from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.history.node_users import SCHEDULED, NodesHeld, first_scheduled_moment_after
 from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, window_from_log_start_to_now
 from ganger.history.times.moments import Moment
-from ganger.report.projection import ProjectionStopped
+from ganger.report.finished_jobs import jobs_with_longest_waits
+from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.rows import JobRow
 from ganger.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
@@ -111,15 +113,20 @@ def longest_waits_template_values(
     if page.position < head.position or head.at <= begin:
         return {"longest": None}
     since = max(begin, head.at - _DAYS * DAY)
+
+    def is_wanted(job: JobRow) -> bool:
+        return (job.started or job.ended or since) >= since and is_shown(job.namespace)
+
     try:
-        projection = kept.job_history_since(since, page.time_budget_s(kept))
+        projection = build_projection(
+            cluster,
+            since,
+            stop=make_timeout_check(page.time_budget_s(kept)),
+            pick=partial(jobs_with_longest_waits, _LONGEST_WAITS_SHOWN, is_wanted),
+        )
     except ProjectionStopped:
         return {"longest": None, "is_left_out": True}
-    jobs = (
-        job
-        for job in projection.jobs
-        if (job.started or job.ended or since) >= since and is_shown(job.namespace)
-    )
+    jobs = filter(is_wanted, projection.jobs)
     longest = longest_waits_chart(jobs, TimeWindow(begin, projection.end), page.now)
     return {"longest": longest, "days": _DAYS if since > begin else None}
 

@@ -28,16 +28,16 @@ class PageCache:
         self._cluster = cluster
         self.patience_s = 15.0
         self.job_lists: BoundedStore[Any] = BoundedStore(_LISTS)
-        self._projection: tuple[int, int, Projection] | None = None
+        self._projection: tuple[int, Projection] | None = None
 
-    def job_history_since(self, since: int, within_s: float | None) -> Projection:
-        """Return the history of all jobs from the time `since`, cached while the log is unchanged.
+    def all_jobs(self, within_s: float | None) -> Projection:
+        """Return the history of all jobs of a dump, cached while the log is unchanged.
 
         The `end` of a cached result may be out of date. Raises ProjectionStopped after `within_s` seconds.
         """
         position = self._cluster.log.head().position
-        if (kept := self._projection) is not None and kept[0] == position and kept[1] <= since:
-            return kept[2]
-        projection = build_projection(self._cluster, since, stop=make_timeout_check(within_s))
-        self._projection = (position, since, projection) if len(projection.jobs) <= _MAX_CACHED_JOBS else None
+        if (kept := self._projection) is not None and kept[0] == position:
+            return kept[1]
+        projection = build_projection(self._cluster, stop=make_timeout_check(within_s))
+        self._projection = (position, projection) if len(projection.jobs) <= _MAX_CACHED_JOBS else None
         return projection

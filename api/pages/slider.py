@@ -33,6 +33,7 @@ from ganger.history.timeline import (
     sample_cluster_at_times,
     window_from_log_start_to_now,
 )
+from ganger.report.finished_jobs import JobSums
 from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster import Cluster
 
@@ -105,7 +106,7 @@ def _backlog_chart_values_of_dump(
     """Return template values for the backlog chart of a cluster dump, derived from its jobs' timestamps."""
     end, is_shown = served.cluster.log.head().at, user_access_of(request).can_see_namespace
     try:
-        projection = served.pages.job_history_since(0, page.time_budget_s(served.pages))
+        projection = served.pages.all_jobs(page.time_budget_s(served.pages))
     except ProjectionStopped:
         return {"chart": None, "is_unfinished": True}
     waiting = (job for job in projection.jobs if job.started is None and job.ended is None)
@@ -114,7 +115,9 @@ def _backlog_chart_values_of_dump(
         return {"chart": None}
     starts = column_start_times(TimeWindow(begin - (end - begin) // 10, end))
     times = [min(each, end) for each in starts]
-    view = backlog_chart_view(request, page, projection, times)
+    sums = JobSums(times)
+    sums.add_jobs(projection.jobs)
+    view = backlog_chart_view(request, page, projection, sums, times)
     return {
         "chart": build_chart(starts, times, view.levels, view.resource),
         "is_still": True,

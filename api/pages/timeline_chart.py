@@ -12,6 +12,7 @@ from ganger.api.access import user_access_of
 from ganger.api.clusters import ServedCluster
 from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_display_name
 from ganger.api.pages.frame import PageFrame
+from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
@@ -20,6 +21,7 @@ from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.node_users import AttemptInTime
 from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, choose_sample_interval
 from ganger.history.times.moments import Moment
+from ganger.report.finished_jobs import JobSums
 from ganger.report.gpu_time_series import (
     Level,
     add_gpu_counts_to_moments,
@@ -27,7 +29,7 @@ from ganger.report.gpu_time_series import (
     gpu_supply_and_demand_at,
     job_counts_at,
 )
-from ganger.report.projection import ProjectionStopped
+from ganger.report.projection import ProjectionStopped, sum_jobs_at_times
 from ganger.report.rows import Projection
 from ganger.why.answer.explanation import BlamedChange
 
@@ -273,11 +275,12 @@ def choose_chart_view(
     resources, chosen = _resource_names_in(moments), page.chosen.get("resource")
     if page.has_queues:
         try:
-            projection = served.pages.job_history_since(times[0], page.time_budget_s(served.pages))
+            is_late = make_timeout_check(page.time_budget_s(served.pages))
+            projection, sums = sum_jobs_at_times(served.cluster, times, is_late)
         except ProjectionStopped:
             chosen = None if chosen in (CARDS, JOBS) else chosen
             return _pod_requests_chart_view(moments, resources, chosen)._replace(is_unfinished=True)
-        view = backlog_chart_view(request, page, projection, times)
+        view = backlog_chart_view(request, page, projection, sums, times)
         every = [*view.resources, *resources]
         if chosen in (None, *view.resources):
             return view._replace(resources=every)
@@ -295,18 +298,18 @@ def choose_chart_view(
 
 
 def backlog_chart_view(
-    request: Request, page: PageFrame, projection: Projection, times: Sequence[int]
+    request: Request, page: PageFrame, projection: Projection, sums: JobSums, times: Sequence[int]
 ) -> ChartView:
     """Return chart data in GPUs, or in job counts if the user chose that or there are no GPUs.
 
     Only jobs that the user may see count as waiting.
     """
     is_shown = cache(user_access_of(request).can_see_namespace)
-    cards = gpu_supply_and_demand_at(projection, times, is_shown)
+    cards = gpu_supply_and_demand_at(projection, sums, times, is_shown)
     resources = [CARDS, JOBS] if any(map(any, cards)) else [JOBS]
     if CARDS not in resources or page.chosen.get("resource") == JOBS:
         note = "" if page.sees_all else "Only the jobs of your namespaces are counted."
-        return ChartView(resources, JOBS, job_counts_at(projection, times, is_shown), note)
+        return ChartView(resources, JOBS, job_counts_at(sums, is_shown), note)
     if page.sees_all:
         return ChartView(
             resources, CARDS, cards, describe_guessed_gpu_shares(projection, times[0], times[-1])

@@ -61,6 +61,7 @@ class CacheFold:
         self.cache = cache
         self.may_save = not cache.log.store.read_only
         self.unsaved: dict[JobBlock, bytes] = {}
+        self._open_jobs: list[JobRow] | None = None
         if saved is None:
             self.blocks: list[JobBlock] = []
             self.results = FoldResults()
@@ -120,6 +121,11 @@ class CacheFold:
                 return False
         return True
 
+    def open_jobs(self) -> list[JobRow]:
+        if self._open_jobs is None:
+            self._open_jobs = self.tracker.rows_of_open_jobs()
+        return self._open_jobs
+
     def jobs_in(self, block: JobBlock) -> list[JobRow]:
         """Return the jobs of one of `blocks`. Raises BlockLost and StoreError."""
         return _decode_jobs(unpack_block(self.unsaved.get(block) or self.cache.read_block(block)))
@@ -134,6 +140,7 @@ class CacheFold:
         return CachedReport(self.position, last.hash, body, self.blocks)
 
     def _fold_until(self, cluster: Cluster, until: int, stop: Callable[[], bool]) -> None:
+        self._open_jobs = None
         results = self.results
         samples: list[TotalsBetween] = []
         events = events_until_stopped(stop, cluster.read_events(self.position, until))

@@ -16,11 +16,12 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
-from ganger.domain.kube.times import LATEST, parse_rfc3339
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import guessed_gpu_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
-from ganger.report.projection import build_projection, estimate_projection_cost
-from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, capacity_steps_with_periods
+from ganger.report.finished_jobs import JobSums, Series
+from ganger.report.projection import estimate_projection_cost, sum_jobs_at_times
+from ganger.report.rows import GpuPeriod, Projection, capacity_periods, capacity_steps_with_periods
 from ganger.worker.cluster import Cluster
 
 MAX_PROJECTION_COST: Final = 10_000
@@ -55,10 +56,10 @@ def add_gpu_counts_to_moments(
     times = [parse_rfc3339(each.time) for each in moments]
     if not is_asked and estimate_projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
         return None
-    projection = build_projection(cluster, times[0], times[-1])
+    projection, sums = sum_jobs_at_times(cluster, times)
     allocatable = gpu_totals_at_times(capacity_periods(projection.capacity), times)
-    in_use = gpu_totals_at_times((each for job in projection.jobs for each in job.allocated), times)
-    waiting = gpu_totals_at_times((each for job in projection.jobs for each in job.waiting), times)
+    in_use = sums.at_times(Series.GPUS_IN_USE)
+    waiting = sums.at_times(Series.GPUS_WAITING)
     counted = [
         replace(
             moment,
@@ -168,44 +169,22 @@ class Level(NamedTuple):
 
 
 def gpu_supply_and_demand_at(
-    projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
+    projection: Projection, sums: JobSums, times: Sequence[int], is_shown: Callable[[str], bool]
 ) -> list[Level]:
-    """Return the GPUs at the ascending `times`. Only waiting GPUs are limited to the shown namespaces."""
-    shown = [job for job in projection.jobs if is_shown(job.namespace)]
+    """Return the GPUs at the `times` of `sums`. Only waiting GPUs are limited to the shown namespaces."""
     layers = (
-        capacity_periods(projection.capacity),
-        (each for job in projection.jobs for each in job.allocated),
-        (each for job in shown for each in job.waiting),
-        (each for job in shown for each in _truncate_periods_at(job.admitted, job.waiting)),
+        gpu_totals_at_times(capacity_periods(projection.capacity), times),
+        sums.at_times(Series.GPUS_IN_USE),
+        sums.at_times(Series.GPUS_WAITING, is_shown),
+        sums.at_times(Series.GPUS_QUEUED, is_shown),
     )
-    return [
-        Level(*map(to_card_count, sums))
-        for sums in zip(*(gpu_totals_at_times(each, times) for each in layers), strict=True)
-    ]
+    return [Level(*map(to_card_count, gpus)) for gpus in zip(*layers, strict=True)]
 
 
-def job_counts_at(
-    projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
-) -> list[Level]:
-    """Count the started, waiting and queued jobs of visible namespaces at each of the given times."""
-    shown = [job for job in projection.jobs if is_shown(job.namespace)]
+def job_counts_at(sums: JobSums, is_shown: Callable[[str], bool]) -> list[Level]:
+    """Count the started, waiting and queued jobs of visible namespaces at each time of `sums`."""
     layers = (
-        (GpuPeriod(job.started, job.ended, 1) for job in shown if job.started is not None),
-        (each for job in shown for each in _truncate_periods_at(job.started, [_lifetime_period(job)])),
-        (each for job in shown for each in _truncate_periods_at(job.admitted, [_lifetime_period(job)])),
+        sums.at_times(each, is_shown)
+        for each in (Series.JOBS_STARTED, Series.JOBS_WAITING, Series.JOBS_QUEUED)
     )
-    return [
-        Level(0, *sums) for sums in zip(*(gpu_totals_at_times(each, times) for each in layers), strict=True)
-    ]
-
-
-def _lifetime_period(job: JobRow) -> GpuPeriod:
-    return GpuPeriod(job.created, job.ended, 1)
-
-
-def _truncate_periods_at(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
-    """Yield the periods, cut off at `time`; uncut if `time` is None."""
-    for each in periods:
-        end = min(LATEST if edge is None else edge for edge in (time, each.end))
-        if each.begin < end:
-            yield GpuPeriod(each.begin, end, each.gpus)
+    return [Level(0, *counts) for counts in zip(*layers, strict=True)]

@@ -1,6 +1,6 @@
 """Builds the job and capacity rows of reports, from the store's cache and the events since.
 
-A process that cannot write keeps its fold (`cache_fold.py`) in memory, so that it folds no event twice.
+A process keeps its fold (`cache_fold.py`) in memory, so that it folds no event twice even if it cannot write.
 """
 
 import threading
@@ -9,7 +9,8 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import accumulate
+from functools import lru_cache
+from itertools import accumulate, chain, count
 from operator import attrgetter
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -37,10 +38,11 @@ from ganger.report.cache_fold import (
     latest_time_in_row,
     report_cache_of,
 )
+from ganger.report.finished_jobs import JobSums, ReadBlock
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
-from ganger.store.report_cache import BlockLost
+from ganger.store.report_cache import BlockLost, JobBlock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -60,6 +62,11 @@ DELETED_JOBS_NOTE: Final = (
     "Only what the cluster still has is counted: deleted jobs and deleted Pods are missing."
 )
 
+_CHARTS_IN_MEMORY: Final = 8
+
+PickJobs = Callable[[Sequence[JobBlock], ReadBlock], Iterable[JobRow]]
+"""Returns the jobs that a caller needs from blocks. It is called again if the log is pruned meanwhile."""
+
 _Folded = tuple[list[JobRow], list[CapacityStep]]
 
 
@@ -67,6 +74,9 @@ _Folded = tuple[list[JobRow], list[CapacityStep]]
 class _FoldInMemory:
     lock: threading.Lock = field(default_factory=threading.Lock)
     fold: CacheFold | None = None
+    sums_at: Callable[[tuple[int, ...]], JobSums] = field(
+        default_factory=lambda: lru_cache(_CHARTS_IN_MEMORY)(JobSums)
+    )
 
 
 _FOLDS: Final[WeakKeyDictionary[Cluster, _FoldInMemory]] = WeakKeyDictionary()
@@ -81,6 +91,7 @@ def build_projection(
     since: int | None = None,
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
+    pick: PickJobs = lambda blocks, read: chain.from_iterable(map(read, blocks)),
 ) -> Projection:
     """Build a report's job and capacity rows, with at least the jobs active in a window (microseconds).
 
@@ -94,7 +105,7 @@ def build_projection(
     jobs, capacity = (
         _rows_from_in_memory_log(cluster, stop)
         if is_in_memory
-        else _rows_from_stored_log(cluster, 0 if is_list else since or 0, stop)
+        else _rows_from_stored_log(cluster, 0 if is_list else since or 0, stop, pick)
     )
     jobs = split_shared_claim_gpus(jobs)
     if is_dump(cluster, cluster.state):
@@ -129,6 +140,27 @@ def build_projection(
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
     return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes), is_list)
+
+
+def sum_jobs_at_times(
+    cluster: Cluster, times: Sequence[int], stop: Callable[[], bool] = lambda: False
+) -> tuple[Projection, JobSums]:
+    """Sum all jobs at the ascending `times`. Raises ProjectionStopped.
+
+    The sums of finished jobs stay in memory for the next chart, and the projection lacks most of these jobs.
+    """
+    sums = JobSums(times)
+
+    def add_finished_jobs(blocks: Sequence[JobBlock], read: ReadBlock) -> list[JobRow]:
+        end = cluster.log.head().at
+        past = _FOLDS[cluster].sums_at(tuple(time for time in times if time < end))
+        left = list(past.add_blocks(blocks, read, over_by=end))
+        sums.copy_sums_of(past)
+        return left
+
+    projection = build_projection(cluster, times[0], times[-1], stop, add_finished_jobs)
+    sums.add_jobs(projection.jobs)
+    return projection, sums
 
 
 def _with_stops_of_deleted_pods(cluster: Cluster, jobs: Iterable[JobRow]) -> Iterator[JobRow]:
@@ -170,7 +202,7 @@ def estimate_projection_cost(cluster: Cluster, since: int) -> int:
     return whole_cost - cache.begins
 
 
-def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
+def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool], pick: PickJobs) -> _Folded:
     memory = _FOLDS.setdefault(cluster, _FoldInMemory())
     while not memory.lock.acquire(timeout=0.05):
         if stop():
@@ -182,7 +214,7 @@ def _rows_from_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]
             try:
                 fold = CacheFold(cluster, cache) if is_damaged else _furthest_fold(cluster, memory.fold)
                 _advance_and_remember(cluster, fold, memory, stop)
-                return _rows_of_fold(fold, since, stop)
+                return _rows_of_fold(fold, since, stop, pick)
             except Expired:
                 if cluster.log.position_before_start() == cache.begins:  # else it was pruned meanwhile
                     raise
@@ -201,7 +233,10 @@ def _furthest_fold(cluster: Cluster, remembered: CacheFold | None) -> CacheFold:
     ):
         return CacheFold.resume(cluster)
     with suppress(StoreError):  # `resume` has left a note
-        if remembered.cache.position() > remembered.position + _RESUME_EVENTS and remembered.cache.load():
+        cache = remembered.cache
+        is_behind = cache.position() > remembered.position + _RESUME_EVENTS and cache.load() is not None
+        must_save_again = remembered.may_save and cache.load() is None
+        if is_behind or must_save_again:
             return CacheFold.resume(cluster)
     return remembered
 
@@ -211,20 +246,24 @@ def _advance_and_remember(
 ) -> None:
     memory.fold = None  # an error leaves it half changed
     is_complete = fold.advance(cluster, stop)
-    if not fold.may_save and sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
+    if sum(map(len, fold.unsaved.values())) <= MAX_UNSAVED_BYTES:
         memory.fold = fold
     if not is_complete:
         raise ProjectionStopped
 
 
-def _rows_of_fold(fold: CacheFold, since: int, stop: Callable[[], bool]) -> _Folded:
-    finished = list(fold.results.closed)
-    for count, block in enumerate((each for each in fold.blocks if each.last_us >= since), 1):
-        if count % _BLOCKS_AT_ONCE == 0 and stop():
+def _rows_of_fold(fold: CacheFold, since: int, stop: Callable[[], bool], pick: PickJobs) -> _Folded:
+    reads = count(1)
+
+    def read_block(block: JobBlock) -> list[JobRow]:
+        if next(reads) % _BLOCKS_AT_ONCE == 0 and stop():
             raise ProjectionStopped
-        finished += fold.jobs_in(block)
+        return fold.jobs_in(block)
+
+    blocks = [block for block in fold.blocks if block.last_us >= since]
+    finished = chain(pick(blocks, read_block), fold.results.closed)
     jobs = [job for job in finished if job.created >= since or latest_time_in_row(job) >= since]
-    return jobs + fold.tracker.rows_of_open_jobs(), list(fold.results.capacity)
+    return jobs + fold.open_jobs(), list(fold.results.capacity)
 
 
 # A claim that several Pods use counts once: at each time, its GPUs are divided equally among those Pods.

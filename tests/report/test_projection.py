@@ -3,7 +3,9 @@
 import lzma
 import signal
 import subprocess
+import threading
 from contextlib import closing
+from functools import partial
 from itertools import groupby
 
 import pytest
@@ -18,9 +20,10 @@ from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline
 from ganger.replay.exporting.retention import prune
-from ganger.report import cache_fold, projection
+from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
-from ganger.report.projection import build_projection
+from ganger.report.finished_jobs import Series, jobs_with_longest_waits
+from ganger.report.projection import build_projection, sum_jobs_at_times
 from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
@@ -176,6 +179,94 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
         )
     assert load_cache(other) is None
     assert_equals_full_fold(open_cluster(other))
+
+
+def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batches, folded_positions):
+    log = filled_log(sqlite_store, batches[:-9])
+    with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
+        reader = open_cluster(EventLog(store, "default"))
+        build_projection(reader)
+        log.append_all(batches[-9:])
+        assert_equals_full_fold(reader)
+        assert folded_positions == list(range(1, log.head().position + 1))
+        timeline = build_timeline(reader)
+        reader.state_at = None
+        assert build_timeline(reader) == timeline
+
+
+def test_a_prune_leaves_nothing_to_fold(store, batches, folded_positions):
+    log = filled_log(store, batches)
+    caches.build_caches(store, "default")
+    assert prune(open_cluster(log), 200, stop=lambda: True).removed == 0
+    assert load_cache(log).position == log.head().position
+    assert prune(open_cluster(log), 200).removed
+    folded_positions.clear()
+    assert_equals_full_fold(open_cluster(log))
+    assert folded_positions == []
+
+
+@pytest.mark.slow
+def test_building_caches_replaces_what_is_damaged_or_missing(
+    sqlite_store, batches, monkeypatch, folded_positions
+):
+    def build_and_read_caches():
+        assert caches.build_caches(sqlite_store, "default") == []
+        with sqlite_store.read_transaction() as connection:
+            tables = ("snapshots", "samples", "report_jobs", "report_checkpoints")
+            return [sorted(connection.exec_driver_sql(f"SELECT * FROM {each}")) for each in tables]
+
+    monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 140)
+    monkeypatch.setattr("ganger.worker.past_totals.SAMPLE_INTERVAL_US", 10 * SECOND)
+    log = filled_log(sqlite_store, batches)
+    whole = build_and_read_caches()
+    assert build_and_read_caches() == whole
+    assert len(folded_positions) == log.head().position
+    for damage in (
+        "UPDATE snapshots SET body = digest WHERE position = 140",
+        "UPDATE snapshots SET format = 1 WHERE position = 280",
+        "DELETE FROM snapshots",
+        "UPDATE samples SET body = digest",
+        "UPDATE report_jobs SET number = -number",
+    ):
+        assert execute_sql(sqlite_store, damage)
+        assert build_and_read_caches() == whole, damage
+
+
+def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch):
+    monkeypatch.setattr(caches, "LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr(caches, "MAX_LAG_EVENTS", 1)
+    log, save, saves = EventLog(store, "default"), ReportCache.save, threading.Semaphore(0)
+    monkeypatch.setattr(ReportCache, "save", lambda *arguments: save(*arguments) or saves.release())
+    with caches.fill_caches_in_background(store):
+        for part in (batches[:20], batches[20:40]):
+            log.append_all(part)
+            while report_cache_of(log).position() < log.head().position:
+                assert saves.acquire(timeout=60)
+    assert load_cache(log).position == log.head().position
+    assert_equals_full_fold(open_cluster(log))
+
+
+def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
+    def two_longest_waits(jobs):
+        return sorted(sum(job.lifecycle.wait_durations(0)) for job in jobs if job.ended)[-2:]
+
+    log = filled_log(sqlite_store, batches[:-30])
+    cluster = open_cluster(log)
+    times = [*(each.at for each in batches[:-31]), batches[-1].at]
+    for change in (list, partial(log.append_all, batches[-30:]), partial(prune, cluster, 200)):
+        change()
+        jobs = build_projection(cluster).jobs
+        rest, sums = sum_jobs_at_times(cluster, times)
+        assert len(rest.jobs) < len(jobs)
+        periods = [period for job in jobs for period in job.allocated]
+        assert sums.at_times(Series.GPUS_IN_USE) == [
+            sum(each.gpus for each in periods if each.begin <= at < (each.end or at + 1)) for at in times
+        ]
+        assert sums.at_times(Series.JOBS_WAITING) == [
+            sum(job.created <= at < (job.started or job.ended or at + 1) for job in jobs) for at in times
+        ]
+        picked = build_projection(cluster, pick=partial(jobs_with_longest_waits, 2, bool)).jobs
+        assert two_longest_waits(picked) == two_longest_waits(jobs)
 
 
 KILLED = """

@@ -113,11 +113,13 @@ def _run_prune_loop(
     pause_s = 0.0
     while not stop.wait(pause_s):
         try:
-            pruned = prune(
-                cluster,
-                cluster.log.position_at(now_ignoring_forward_jumps(cluster.clock) - retention_us),
-                stop=make_pacer(stop),
-            )
+            cut = now_ignoring_forward_jumps(cluster.clock) - retention_us
+            # After a restart, the last prune may be recent. Each prune folds the whole log.
+            pause_s = every_s - (cut - cluster.log.head_before_start().at) / SECOND
+            if pause_s > 1:
+                pause_s = min(pause_s, every_s)
+                continue
+            pruned = prune(cluster, cluster.log.position_at(cut), stop=make_pacer(stop))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")
