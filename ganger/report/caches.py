@@ -11,6 +11,7 @@ from typing import Final
 from ganger.domain.errors import Expired, GangerError
 from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing, snapshots_of
 from ganger.store.catalog import stream_summaries
+from ganger.store.damage import require_no_damage_mark
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost
@@ -54,6 +55,7 @@ def build_caches(
 
 def _open_without_state(store: Store, name: str) -> Cluster:
     events, snapshots, samples = open_log(store, name)
+    require_no_damage_mark(events)  # a salvage needs the snapshots from before the damage
     return Cluster(events, snapshots, clock=VirtualClock(0), samples=samples, is_lazy=True)
 
 

@@ -82,6 +82,7 @@ def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
         assert api.client.get("/livez").status_code == 200
         assert len(api.get(NODES)["items"]) == 4
         assert WAY_OUT in ganger.error("log", "prune", "--before", "3")
+        assert WAY_OUT in ganger("db", "upgrade").err
 
         assert ganger("log", "verify").code == 0
         api.post(NODES, node("new"))

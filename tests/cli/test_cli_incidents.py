@@ -49,7 +49,8 @@ def test_exported_log_window_gives_same_answers_and_rejects_earlier_times(
     ):
         assert ganger(*window, *question) == ganger(*question)
     assert ganger(*window, "why", "pod", "never").err.endswith(
-        "not in the log, which begins after position 3\n"
+        "not in the log, which begins after position 3; the log was cut at 2026-01-01T00:00:00Z,"
+        " and lacks the objects that were deleted before\n"
     )
     assert ganger.error(*window, "get", "pods", "--at", "2") == (
         "error: position 2 is not in the log, which begins after position 3"

@@ -18,6 +18,7 @@ from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.open_cluster import create_cluster_atomically
 from ganger.cli.options import STDIO_PATH, server_option
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.flags import add_source_to_hints
 from ganger.cli.stop_signals import signals_as_interrupt
 from ganger.cli.targets import PeriodQuery
 from ganger.domain.errors import CorruptLog
@@ -96,7 +97,7 @@ def _print_verification(check: Callable[[Callable[[int], None]], LogHead], last_
         with progress_bar("verifying") as bar:
             newest = check(lambda done: bar(done, last_position))
     except (BadArchive, CorruptLog) as error:
-        print(f"corrupt: {escape_to_one_line(str(error))}")
+        print(f"corrupt: {escape_to_one_line(add_source_to_hints(str(error)))}")
         return 1
     print(f"{_format_position_and_hash(newest)} verified")
     return 0

@@ -39,7 +39,10 @@ _STORE_OPTIONS_KEY: Final = "ganger.store_options"
 
 _INSECURE_FLAG: Final = "--insecure-skip-tls-verify"
 
-_HINT: Final = r"`ganger ((?:why |quota |history |reproduce |whatif|replay|apply|db upgrade)[^`]*)`"
+_HINT: Final = (
+    r"`ganger ((?:why |quota |history |reproduce |whatif|replay|apply"
+    r"|db upgrade|db backup --salvage|log verify(?=`))[^`]*)`"
+)
 """A command in a message that is meant for the source that is being read."""
 _COMPLETE_HINT: Final = r" (-f|--from|--store|--cluster|--server|--context|--kubeconfig|--help)\b"
 
