@@ -44,6 +44,9 @@ from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 25
 
+_COUNTED_EVENTS: Final = 50_000
+"""Without `since`, the bars read only so many events. A page that is open counts again at each change."""
+
 _MAX_EVENT_BYTES: Final = 8_000
 """A row only links to a larger event, such as one that names the thousand Pods of a gang."""
 
@@ -80,7 +83,7 @@ router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_DecisionsR
 
 @router.get("/decisions")
 def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query, Query()]) -> Response:
-    """Show the newest decisions. The bars are sent later, since they count the whole period."""
+    """Show the newest decisions. The bars are sent later, since they read many events."""
     cluster = served.cluster
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
@@ -115,9 +118,24 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
 
     def count_reasons() -> dict[str, object]:
         any_reason = replace(wanted, reason=None)  # the bars are also the way to choose another reason
-        return {"counts": count_rejections(cluster, any_reason, "reason", Paging(before=end))}
+        first = _first_counted_event(cluster, wanted, page.position)
+        counted = Paging(after=0 if first is None else first.position - 1, before=end)
+        return {
+            "counts": count_rejections(cluster, any_reason, "reason", counted),
+            "counted_since": first and rfc3339_micro(first.at),
+        }
 
     return stream_page_parts(answer, partial(page.render_slow_part, "reasons.html", count_reasons))
+
+
+def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: int) -> StoredEvent | None:
+    """Return the event from which the bars count in a long log; None if they count the whole period."""
+    if wanted.since or wanted.object:
+        return None
+    after = min(position, parse_period(cluster, wanted).last) - _COUNTED_EVENTS
+    if after <= cluster.log.position_before_start():
+        return None
+    return cluster.log.get(after + 1)
 
 
 def _rejection_row(rejection: Rejection) -> _Row:

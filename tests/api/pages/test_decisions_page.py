@@ -70,6 +70,20 @@ def test_bars_count_until_the_moment_and_link_to_their_reason(decided: Api) -> N
     assert "1 rejection of 1 gang" in decided.client.get(f"{PAGE}?at=-150m").text
 
 
+def test_bars_count_only_the_end_of_a_long_log_unless_asked(
+    decided: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("ganger.api.pages.decisions._COUNTED_EVENTS", 2)
+    page = Page(decided.client.get(PAGE).text)
+    assert "1 rejection of 1 gang" in page.text
+    assert re.search("Reasons are counted since [^.]*03:00", page.text)
+    (link,) = (each for each in page.links if "since=" in each)
+    whole = Page(decided.client.get(link).text)
+    assert "3 rejections of 3 gangs" in whole.text
+    assert "counted since" not in whole.text
+    assert "1 rejection of 1 gang" in decided.client.get(f"{PAGE}?until=today+00:30").text
+
+
 def test_row_has_its_event_unless_that_is_large(decided: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     entity = '"entity": "PodGroup/default/wide"'
     assert entity in Page(decided.client.get(PAGE).text).text
