@@ -19,6 +19,7 @@ MODULES = {
     "history": ("P17", "P18"),
     "blame": ("P153", "P154"),
     "rejections": ("P150", "P151", "P152"),
+    "old_log": ("P180",),
     "preemption": ("P22",),
     "topology": ("P15", "P23", "P26"),
     "kube": ("P20", "P21", "P24"),
