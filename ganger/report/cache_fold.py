@@ -105,7 +105,7 @@ class CacheFold:
         snapshots = sorted(snapshots_of(log).positions()) if self.may_save else []
         checkpoint_due = self.position + CHECKPOINT_EVENTS
         while self.position < head:
-            spacing = snapshot_spacing(self.tracker.state, begins, age=head - self.position)
+            spacing = snapshot_spacing(self.tracker.state, age=head - self.position, is_thinned=begins > 0)
             snapshot_due = (self.position // spacing + 1) * spacing
             self._fold_until(cluster, min(snapshot_due, checkpoint_due, head), stop)
             is_stopped = self.position < head and stop()
@@ -192,9 +192,9 @@ def snapshots_of(log: EventLog) -> Snapshots:
     return Snapshots(log.store, log.stream, format=STATE_FORMAT)
 
 
-def snapshot_spacing(state: State, begins: int, *, age: int) -> int:
+def snapshot_spacing(state: State, *, age: int, is_thinned: bool) -> int:
     """Return the events between two snapshots, `age` events before the head. A prune thins out old ones."""
-    if begins and age > RECENT_EVENTS:
+    if is_thinned and age > RECENT_EVENTS:
         return OLD_SPACING
     return snapshot_interval(state)
 

@@ -70,11 +70,12 @@ def _resume_if_complete(cluster: Cluster, stop: Callable[[], bool]) -> CacheFold
 
 
 def _has_snapshots(fold: CacheFold) -> bool:
+    """Return whether no snapshot is missing. A prune thins them out even if it removes no event."""
     begins, head = fold.cache.begins, fold.cache.log.head().position
     positions = sorted(each for each in snapshots_of(fold.cache.log).positions() if each < fold.position)
     return all(
         later - earlier
-        <= _MAX_SNAPSHOT_GAP * snapshot_spacing(fold.tracker.state, begins, age=head - earlier)
+        <= _MAX_SNAPSHOT_GAP * snapshot_spacing(fold.tracker.state, age=head - earlier, is_thinned=True)
         for earlier, later in pairwise([begins, *positions, fold.position])
     )
 
