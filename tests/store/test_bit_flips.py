@@ -80,7 +80,7 @@ def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, arc
         (tables.objects, {"stream_id"}),
         (tables.subjects, {"stream_id"}),
         (tables.beginnings, {"stream_id"}),
-        (tables.streams, {"id", "name", "lease_epoch", "lease_holder", "settled"}),
+        (tables.streams, {"id", "name", "lease_epoch", "lease_holder", "settled", "damage"}),
     ):
         found += _flip_all(log, table, stream_id, skipped)
     verify_log(log, deep=True)
