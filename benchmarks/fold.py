@@ -1,7 +1,8 @@
-"""Fold a million events from an SQLite file."""
+"""Fold a million events from an SQLite file, in events for a CPU second."""
 
 import sqlite3
 import tempfile
+import time
 from functools import partial
 from itertools import islice
 from pathlib import Path
@@ -43,9 +44,10 @@ def measure() -> list[Row]:
             return sum(1 for each in read if mapper.to_domain_event(each))
 
         assert ours().position == raw_select() == peer() == EVENTS
+        speed = partial(median_ratio, ours, timer=time.process_time)
         rows = [
-            ("P6", "SQLite SELECT of the same rows, undecoded", median_ratio(ours, raw_select)),
-            ("P7", "eventsourcing, read and decoded, no reducer", median_ratio(ours, peer)),
+            ("P6", "SQLite SELECT of the same rows, undecoded", speed(raw_select)),
+            ("P7", "eventsourcing, read and decoded, no reducer", speed(peer)),
         ]
         store.close()
     return [

@@ -1,8 +1,7 @@
 """The SELECT statements of an event log. `log.py` has its transactions, pages and checks."""
 
 import sys
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import partial
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
@@ -224,8 +223,4 @@ def _fetch_events(
     result = connection.execute(query, parameters)
     rows = result.cursor.fetchall()
     result.close()
-    return decompress_events(list(map(_as_event, rows)))
-
-
-_as_event: Callable[[Iterable[object]], StoredEvent] = partial(tuple.__new__, StoredEvent)
-"""`StoredEvent._make` without its check of the length, which takes a third of the time."""
+    return decompress_events(rows)

@@ -373,7 +373,8 @@ class Queue:
             self._untried.pop(name, None)
             self._remove_from_waiting(name)
             self._asks.pop(name, None)
-            self._remove_from_gpu_indexes(name)
+            if self.by_demand:
+                self._remove_from_gpu_indexes(name)
 
     def _remove_from_gpu_indexes(self, name: str) -> None:
         for lines in (self.refused, self.ungated, self.classes, self.without_demand):
@@ -399,11 +400,10 @@ class Queue:
 
     def wake_conditions(self, kind: ChangeKind = ChangeKind.FREED) -> list[WakeCondition]:
         """The distinct conditions of entities that wait for changes of `kind`."""
-        return [
-            wake_condition
-            for wake_conditions in self._waiting_for_change[kind:]
-            for wake_condition in wake_conditions
-        ]
+        found: list[WakeCondition] = []
+        for of_kind in filter(None, self._waiting_for_change[kind:]):
+            found.extend(of_kind)
+        return found
 
     def wake(self, wake_condition: WakeCondition, position: int, *, beyond: int = -1) -> None:
         """Schedule a retry for the entities that wait on this condition and have over `beyond` Pods."""

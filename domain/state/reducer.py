@@ -81,7 +81,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
     ObservedStatus,
-    is_of_daemon_set_alone,
+    is_of_job_or_daemon_set_alone,
     operator_job_in,
     owner_pod_uid,
     parse_time_or,
@@ -168,7 +168,8 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
         pod.wait = added.wait
     if metadata.annotations is not None:
         pod.run_us, pod.rack = simulated_run_us(metadata), topology_request_in(metadata)
-    if len(owners := bytes(metadata.owner_references)) > len(b"[]") and not is_of_daemon_set_alone(owners):
+    owners = bytes(metadata.owner_references)
+    if len(owners) > len(b"[]") and not is_of_job_or_daemon_set_alone(owners):
         _set_owners(pod, metadata)
     if status.resource_claim_statuses:
         pod.generated = status.generated_claims

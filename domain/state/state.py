@@ -382,8 +382,9 @@ class State:
             pod.node, pod.nominated = node, None
             self.add_pod(pod)
             return
-        self._forget_nomination(pod)
-        pod.node, pod.nominated = node, None
+        if pod.nominated is not None:
+            self.nominate(pod, None)
+        pod.node = node
         self._add_usage_on_node(node, pod, 1)
         if pod.disruption is not None:
             self.evicted[pod.key] = None
@@ -520,7 +521,8 @@ class State:
 
     def _remove_pending(self, waiting: EntityPendingPods, pod: Pod) -> None:
         waiting.pending = without_key(waiting.pending, pod.key)
-        waiting.gated = without_key(waiting.gated, pod.key)
+        if waiting.gated:
+            waiting.gated = without_key(waiting.gated, pod.key)
         waiting.gpus -= self.gpus_of(pod)
         if pod.deletion is not None:
             waiting.terminating -= 1

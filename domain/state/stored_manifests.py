@@ -291,9 +291,10 @@ def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerRefer
 
 
 @lru_cache(maxsize=1024)
-def is_of_daemon_set_alone(references: bytes) -> bool:
-    owners = _parse_owner_references(references, b'"DaemonSet"')
-    return [(each.api_version, each.kind) for each in owners] == [("apps/v1", "DaemonSet")]
+def is_of_job_or_daemon_set_alone(references: bytes) -> bool:
+    """Return whether these are the owners of most Pods, which name no service, Pod or custom resource."""
+    kinds = [(each.api_version, each.kind) for each in _parse_owner_references(references, b'/v1"')]
+    return kinds in ([("batch/v1", "Job")], [("apps/v1", "DaemonSet")])
 
 
 def owner_pod_uid(metadata: Metadata) -> str | None:

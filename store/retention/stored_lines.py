@@ -5,12 +5,12 @@ and backups have the plain bytes. Stores depend on the dictionary, so it never c
 """
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, partial
 from operator import itemgetter
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import zstandard
 
@@ -24,6 +24,12 @@ _OBSERVED: Final = b'{"actor":"observer"'
 _FRAME: Final = zstandard.FRAME_HEADER
 _MAX_LINE_BYTES: Final = 1 << 30
 _line: Final = itemgetter(StoredEvent._fields.index("line"))
+
+_StoredRow = Sequence[Any]
+"""The fields of a StoredEvent, as the database's driver returns them."""
+
+_as_event: Callable[[_StoredRow], StoredEvent] = partial(tuple.__new__, StoredEvent)
+"""`StoredEvent._make` without its check of the length, which takes a third of the time."""
 
 
 def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
@@ -41,14 +47,14 @@ def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
     ]
 
 
-def decompress_events(stored: list[StoredEvent]) -> list[StoredEvent]:
-    """Return the events with their JSON lines decompressed. Raises CorruptLog, with the position."""
+def decompress_events(rows: Sequence[_StoredRow]) -> list[StoredEvent]:
+    """Return the events of the rows, with plain JSON lines. Raises CorruptLog, with the position."""
     with suppress(TypeError):  # SQLite allows any type in any column: `decompress_line` finds it
-        if min(map(_line, stored), default=b"") >= b"{":
-            return stored  # all are plain, since a frame begins with `(`
+        if min(map(_line, rows), default=b"") >= b"{":
+            return list(map(_as_event, rows))  # all are plain, since a frame begins with `(`
     return [
-        StoredEvent(position, kind, at, decompress_line(line, position), digest)
-        for position, kind, at, line, digest in stored
+        _as_event((position, kind, at, decompress_line(line, position), digest))
+        for position, kind, at, line, digest in rows
     ]
 
 
