@@ -5,7 +5,6 @@ share of a card each one is.
 """
 
 import re
-from collections.abc import Iterable
 from functools import lru_cache
 from typing import Final
 
@@ -50,6 +49,7 @@ def is_gpu_device_class_name(device_class: str) -> bool:
     return device_class.startswith("mig.") or is_gpu(device_class)
 
 
-def count_gpu_devices(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
+@lru_cache(maxsize=1024)
+def count_gpu_devices(requests: tuple[tuple[str, Amount], ...], named: tuple[str, ...] = ()) -> int:
     """Count the GPU devices in `requests`. A slice of a card counts as one."""
     return sum(int(amount) for name, amount in requests if is_gpu(name, named))
