@@ -105,7 +105,7 @@ class Store:
         return StreamReader(stream)
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write and commit the rows; False if the stream has changed meanwhile. Raises StoreError."""
+        """Write the rows without a lock; False if the stream has changed meanwhile. Raises StoreError."""
         self._check_writable()
         with self.translate_errors():
             return self.backend.write_if_head_unchanged(rows)

@@ -345,11 +345,12 @@ class EventLog:
         self, batches: Sequence[EventBatch], expected: int | None
     ) -> list[AppendOutcome] | None:
         """Append optimistically at the cached head; None, with nothing written, if a lock is needed."""
-        if self._head is None or expected not in (None, self._head.position):
+        limit = self.store.backend.unlocked_limit
+        if not limit or self._head is None or expected not in (None, self._head.position):
             return None
         if self.seen.loss is not None or self.seen.head.position > self._head.position:
             return None
-        if sum(len(b.drafts) for b in batches) > self.store.backend.unlocked_limit:
+        if sum(len(b.drafts) for b in batches) > limit:
             return None
         pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, self.store.read_transaction)
         if not pending:

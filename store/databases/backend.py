@@ -27,7 +27,7 @@ class Backend(Protocol):
     """The operations that SQLite and PostgreSQL implement differently. Callers begin the transactions.
 
     `reader` is the engine for snapshot reads, `writer` the one for writes. `unlocked_limit` is the most
-    events that `write_if_head_unchanged` accepts. `clock` is the SQL query for the
+    events that `write_if_head_unchanged` accepts; 0 if it is unsupported. `clock` is the SQL query for the
     database's time in microseconds; None if the database uses the local clock.
     """
 
@@ -62,7 +62,7 @@ class Backend(Protocol):
         ...
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        """Write the rows in a transaction of their own; False if the stream has changed meanwhile."""
+        """Write the rows in one round trip, without a lock; False if the stream has changed meanwhile."""
         ...
 
     def disk_usage(self, connection: Connection) -> DiskUsage:

@@ -7,7 +7,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -52,9 +52,6 @@ _ROWS_PER_STATEMENT = 32
 _NOT_UTF8 = "Could not decode to UTF-8"
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
-
-_Begin = Callable[[Connection], AbstractContextManager[object]]
-"""Begins a transaction, which its result commits or rolls back."""
 
 _STREAM_ROW = (
     "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
@@ -107,9 +104,7 @@ class WriteQueue:
         self._is_writing = False
 
     @contextmanager
-    def write_transaction(
-        self, kept: "KeptConnection", begin: _Begin, where: str, timeout_s: float
-    ) -> Iterator[Connection]:
+    def write_transaction(self, kept: "KeptConnection", where: str, timeout_s: float) -> Iterator[Connection]:
         """Begin a transaction after those of earlier threads.
 
         A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.
@@ -123,11 +118,15 @@ class WriteQueue:
         try:
             connection = kept.take()
             try:
-                with begin(connection):
-                    self._last_begin, self._is_writing = time.monotonic(), True
-                    yield connection
+                driver = _driver_of(connection)
+                driver.execute("BEGIN IMMEDIATE")
+                self._last_begin, self._is_writing = time.monotonic(), True
+                yield connection
+                connection.commit()  # SQLAlchemy knows of the transaction only if it has run a statement
+                driver.commit()
             except BaseException:
-                connection.close()
+                with closing(connection):  # the pool rolls back what SQLAlchemy does not know of
+                    connection.rollback()
                 raise
             kept.put_back(connection)
         finally:
@@ -214,7 +213,7 @@ class FilePoller:
 
 
 class SQLite:
-    unlocked_limit = 100  # a larger batch gains little, and would be encoded twice after a conflict
+    unlocked_limit = 0  # there are no round trips to save
     clock: str | None = None
 
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
@@ -262,7 +261,7 @@ class SQLite:
         self.engine.dispose()
 
     def write_transaction(self) -> AbstractContextManager[Connection]:
-        return self._write_queue.write_transaction(self._kept, Connection.begin, self._where, self._timeout_s)
+        return self._write_queue.write_transaction(self._kept, self._where, self._timeout_s)
 
     def listen_for_appends(self) -> FilePoller:
         pooled = self.engine.raw_connection()
@@ -309,13 +308,7 @@ class SQLite:
         )
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
-        with self._write_queue.write_transaction(
-            self._kept, _begin_in_driver, self._where, self._timeout_s
-        ) as connection:
-            is_unchanged = _select_stream_row(connection, rows.stream) == rows.before
-            if is_unchanged:
-                self.write_rows(connection, rows)
-        return is_unchanged
+        raise NotImplementedError("SQLite appends under its lock")
 
     def disk_usage(self, connection: Connection) -> DiskUsage:
         run = connection.exec_driver_sql
@@ -418,12 +411,6 @@ def _driver_of(connection: Connection) -> sqlite3.Connection:
     return driver
 
 
-def _begin_in_driver(connection: Connection) -> sqlite3.Connection:
-    driver = _driver_of(connection)
-    driver.execute("BEGIN IMMEDIATE")
-    return driver
-
-
 def _bulk_insert(driver: sqlite3.Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
     if not rows:
         return
@@ -445,8 +432,9 @@ def _insert_statement(into: str, rows: int, columns: int) -> str:
 
 def _begin_transaction(connection: Connection) -> None:
     statement = connection.get_execution_options().get(_BEGIN, "BEGIN")
-    if statement:
-        _driver_of(connection).execute(statement)
+    driver = _driver_of(connection)
+    if statement and not driver.in_transaction:  # WriteQueue begins its own
+        driver.execute(statement)
 
 
 def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:

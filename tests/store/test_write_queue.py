@@ -7,10 +7,13 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from sqlalchemy import Connection, event
 
+from ganger.store.append import EventBatch
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreLocked
 from ganger.store.log import EventLog
+from ganger.store.verify import verify_log
 from support.stores.drafts import draft
 
 
@@ -61,3 +64,29 @@ def test_all_queued_writers_raise_store_locked_on_an_external_lock(sqlite_path: 
                 append.result()
         other.execute("ROLLBACK")
         assert EventLog(store, "s0").append([draft()], at=1).last == 1
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, InterruptedError])
+@pytest.mark.parametrize("moment", ["append", "do_execute", "commit"])
+def test_an_interrupted_write_stores_nothing_and_frees_the_file(
+    sqlite_path: Path, moment: str, error: type[BaseException]
+) -> None:
+    def interrupt(*_args: object) -> None:
+        raise error
+
+    def write_more(connection: Connection) -> None:
+        if moment == "append":
+            interrupt()
+        event.listen(connection if moment == "commit" else store.engine, moment, interrupt, once=True)
+        connection.exec_driver_sql("UPDATE streams SET settled = ?", (1,))
+
+    with with_timeout(sqlite_path, 0.1) as store, with_timeout(sqlite_path, 0.1) as other:
+        log = EventLog(store, "default")
+        log.append([draft()], at=1)
+        with pytest.raises(error):
+            log.append_all([EventBatch(drafts=[draft()], at=2)], alongside=write_more)
+        EventLog(other, "default").append([draft()], at=3)
+        log.append([draft()], at=4)
+        assert [each.at for each in log.read()] == [1, 3, 4]
+        verify_log(log, deep=True)
+    assert not Path(f"{sqlite_path}-wal").exists()  # each connection was closed
