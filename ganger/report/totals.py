@@ -144,7 +144,7 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """How often these jobs were stopped, for any cause, however many Pods they lost each time."""
     stops_by_cause: dict[str, int] = {}
     """The number of stops for each cause that occurred, such as `drained`, the most frequent first."""
-    wait_after_stops_hours: float = 0
+    wait_after_stops_hours: float = 0.0
     """The hours that jobs which had started waited to run again after a stop. No other wait includes them."""
 
 
