@@ -22,9 +22,9 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 
-APPENDS = 500
+APPENDS = 250
 """How many appends a run has."""
-RUNS = 11
+RUNS = 31
 _SYNCHRONOUS_FULL = 2
 
 

@@ -52,6 +52,7 @@ class Store:
         self.where = (
             (self.url.database or "") if self.url.get_backend_name() == "sqlite" else mask_secrets(location)
         )
+        self.translated_errors = _TranslatedErrors(self.backend, self.where)
         self.older_revision: str | None = None
         """The schema of the tables, if they are older and are read as if they were upgraded."""
         self._frozen: Connection | None = None
@@ -69,7 +70,7 @@ class Store:
     def read_transaction(self) -> Iterator[Connection]:
         """Open a read transaction that sees a consistent snapshot. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
-        with self.translate_errors(), transaction as connection:
+        with self.translated_errors, transaction as connection:
             if self.older_revision and self.older_revision != schema_revision.read_version_table(connection):
                 raise StoreUpgraded(
                     f"the store {self.where} was upgraded while it was read: start ganger again"
@@ -93,7 +94,7 @@ class Store:
     def write_transaction(self) -> Iterator[Connection]:
         """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
         self._check_writable()
-        with self.translate_errors(), self.backend.write_transaction() as connection:
+        with self.translated_errors, self.backend.write_transaction() as connection:
             yield connection
 
     def open_writable_twin(self) -> "Store":
@@ -107,20 +108,8 @@ class Store:
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         """Write the rows without a lock; False if the stream has changed meanwhile. Raises StoreError."""
         self._check_writable()
-        with self.translate_errors():
+        with self.translated_errors:
             return self.backend.write_if_head_unchanged(rows)
-
-    @contextmanager
-    def translate_errors(self) -> Iterator[None]:
-        """Turn the database's errors into StoreError."""
-        try:
-            yield
-        except PoolTimeout as error:
-            raise StoreUnavailable(
-                f"every connection of this process to the store {self.where} is in use: try again"
-            ) from error
-        except (DBAPIError, self.engine.dialect.loaded_dbapi.Error) as error:
-            raise self.backend.translate_error(error, self.where) from error
 
     def recreate_file_if_removed(self) -> None:
         """Recreate a deleted SQLite file, if the store was opened with `create`. Raises StoreError."""
@@ -145,6 +134,27 @@ class Store:
     def _stream_positions(self) -> Positions:
         with self.read_transaction() as connection:
             return [(name, position) for name, position in connection.exec_driver_sql(HEADS_SQL)]
+
+
+class _TranslatedErrors:
+    """Turns the database's errors into StoreError. A generator would slow down each transaction."""
+
+    def __init__(self, backend: Backend, where: str) -> None:
+        self._backend = backend
+        self._where = where
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        if error is None:
+            return
+        if isinstance(error, PoolTimeout):
+            raise StoreUnavailable(
+                f"every connection of this process to the store {self._where} is in use: try again"
+            ) from error
+        if isinstance(error, (DBAPIError, self._backend.engine.dialect.loaded_dbapi.Error)):
+            raise self._backend.translate_error(error, self._where) from error
 
 
 class SchemaVersions(NamedTuple):
@@ -263,7 +273,7 @@ def _read_schema_revision(store: Store) -> str | None:
 
 def _upgrade_schema(store: Store, *, fresh: bool) -> None:
     if fresh and store.url.get_backend_name() == "sqlite":
-        with store.translate_errors():
+        with store.translated_errors:
             initialize_file(store.engine)
     with store.write_transaction() as connection:
         schema_revision.upgrade(connection, store.where)

@@ -424,7 +424,11 @@ class EventLog:
             ) from error
 
     def _check_not_rewound(self, connection: "Connection", seen: LogHead, stored: LogHead) -> None:
-        if self._is_followed:
+        if not self._is_followed:
+            return
+        if stored == seen:
+            self.seen.raise_if_rewound()
+        else:
             self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
 
     @contextmanager

@@ -7,7 +7,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -153,31 +153,25 @@ class KeptConnection:
     def __init__(self, engine: Engine, file: "ReplacedFileGuard | None") -> None:
         self._engine = engine
         self._file = file
-        self._idle: Connection | None = None
-        self._lock = threading.Lock()
+        self._idle: list[Connection] = []  # at most one; `pop` is atomic, so any thread may close
 
     def take(self) -> Connection:
         """Return the kept connection. If there is none, or its file was replaced, ask the pool."""
-        connection = self._exchange(None)
-        if connection is not None:
-            if self._file is None or self._file.has_current_file(connection):
-                return connection
-            connection.close()
+        try:
+            connection = self._idle.pop()
+        except IndexError:
+            return self._engine.connect()
+        if self._file is None or self._file.has_current_file(connection):
+            return connection
+        connection.close()
         return self._engine.connect()
 
     def put_back(self, connection: Connection) -> None:
-        self._exchange(connection)
+        self._idle.append(connection)
 
     def close(self) -> None:
-        if (connection := self._exchange(None)) is not None:
-            connection.detach()
-            connection.close()
-
-    def _exchange(self, connection: Connection | None) -> Connection | None:
-        with self._lock:
-            before = self._idle
-            self._idle = connection
-        return before
+        with suppress(IndexError), closing(self._idle.pop()) as connection:
+            connection.detach()  # its pool is gone
 
 
 # Changes of an SQLite file, found by polling.
@@ -454,8 +448,8 @@ class ReplacedFileGuard:
 
     def __init__(self, engine: Engine, path: Path) -> None:
         self.may_create = True
-        self._path = path.resolve()
-        self._wal_path = Path(f"{self._path}-wal")
+        self._path = str(path.resolve())
+        self._wal_path = f"{self._path}-wal"
         self._file: int | None = None
         self._wal: int | None = None
         event.listen(engine, "do_connect", self._check_file_on_connect)
@@ -494,8 +488,8 @@ class ReplacedFileGuard:
             self._file, self._wal = inode, _inode(self._wal_path)
 
 
-def _inode(path: Path) -> int | None:
+def _inode(path: str) -> int | None:
     try:
-        return path.stat().st_ino
+        return os.stat(path).st_ino  # noqa: PTH116 — each write asks, and Path takes twice as long
     except OSError:
         return None
