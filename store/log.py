@@ -167,7 +167,10 @@ class EventLog:
             except BaseException:
                 self._head = None
                 raise
-        newest = max((o.last for o in outcomes if isinstance(o, Appended)), default=0)
+        newest = 0
+        for outcome in outcomes:
+            if isinstance(outcome, Appended) and outcome.last > newest:
+                newest = outcome.last
         if newest:
             self.store.change_feed.announce_append(self.stream, newest)
         return outcomes

@@ -122,8 +122,10 @@ class WriteQueue:
                 driver.execute("BEGIN IMMEDIATE")
                 self._last_begin, self._is_writing = time.monotonic(), True
                 yield connection
-                connection.commit()  # SQLAlchemy knows of the transaction only if it has run a statement
-                driver.commit()
+                if connection.in_transaction():  # SQLAlchemy knows of it only if it has run a statement
+                    connection.commit()
+                elif driver.in_transaction:
+                    driver.execute("COMMIT")  # `commit` would compile this statement each time
             except BaseException:
                 with closing(connection):  # the pool rolls back what SQLAlchemy does not know of
                     connection.rollback()
@@ -289,16 +291,19 @@ class SQLite:
 
     def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
         after = rows.after
-        driver = _driver_of(connection)
-        _bulk_insert(driver, "objects (stream_id, subject, id)", rows.objects)
-        _bulk_insert(
-            driver, "events (stream_id, position, type, at_us, line, hash)", compress_rows(rows.events)
-        )
-        _bulk_insert(driver, "subjects (stream_id, object_id, position)", rows.subjects)
-        _bulk_insert(driver, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
-        driver.execute(
+        # sqlite3 binds a bytearray at once. For bytes, it first searches for an adapter.
+        events = [
+            (stream, position, kind, at, bytearray(line), bytearray(digest))
+            for stream, position, kind, at, line, digest in compress_rows(rows.events)
+        ]
+        cursor = _driver_of(connection).cursor()
+        _bulk_insert(cursor, "objects (stream_id, subject, id)", rows.objects)
+        _bulk_insert(cursor, "events (stream_id, position, type, at_us, line, hash)", events)
+        _bulk_insert(cursor, "subjects (stream_id, object_id, position)", rows.subjects)
+        _bulk_insert(cursor, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
+        cursor.execute(
             "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ? WHERE id = ?",
-            (after.position, after.hash, after.at_us, after.objects, after.id),
+            (after.position, bytearray(after.hash), after.at_us, after.objects, after.id),
         )
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
@@ -405,7 +410,7 @@ def _driver_of(connection: Connection) -> sqlite3.Connection:
     return driver
 
 
-def _bulk_insert(driver: sqlite3.Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
+def _bulk_insert(cursor: sqlite3.Cursor, into: str, rows: Sequence[tuple[object, ...]]) -> None:
     if not rows:
         return
     size = _ROWS_PER_STATEMENT
@@ -413,8 +418,8 @@ def _bulk_insert(driver: sqlite3.Connection, into: str, rows: Sequence[tuple[obj
     in_parts = len(rows) - len(rows) % size
     if in_parts:
         parts = [tuple(chain(*rows[start : start + size])) for start in range(0, in_parts, size)]
-        driver.executemany(_insert_statement(into, size, columns), parts)
-    driver.executemany(_insert_statement(into, 1, columns), rows[in_parts:])
+        cursor.executemany(_insert_statement(into, size, columns), parts)
+    cursor.executemany(_insert_statement(into, 1, columns), rows[in_parts:])
 
 
 @cache

@@ -72,7 +72,7 @@ def kill_at(step: int) -> None:
             os.kill(os.getpid(), signal.SIGKILL)
 
     def count_driver_calls(frame: FrameType, moment: str, function: object) -> None:
-        is_of_driver = isinstance(getattr(function, "__self__", None), sqlite3.Connection)
+        is_of_driver = isinstance(getattr(function, "__self__", None), sqlite3.Connection | sqlite3.Cursor)
         if is_of_driver and moment.startswith("c_") and frame.f_globals is vars(sqlite):
             count()
 
