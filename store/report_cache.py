@@ -2,6 +2,7 @@
 
 A block is numbered by its hash, and counts only while the checkpoint lists it. So two processes can save the
 same block, and a prune can prepare the blocks of the shorter log while readers use the present blocks.
+Until the cut, the prune's checkpoint is a *draft*: a row among the blocks, whose number is minus the cut.
 
 As with a snapshot, nothing is repaired. The checkpoint's `digest` covers all that must agree:
 
@@ -27,6 +28,7 @@ from ganger.store.tables import report_checkpoints as checkpoints
 from ganger.store.tables import report_jobs as jobs
 
 _DELETED_AT_ONCE: Final = 200
+_DIGEST_BYTES: Final = 32
 
 
 class BlockLost(Exception):
@@ -76,35 +78,56 @@ class ReportCache:
             body = self._read_valid_body(connection, after=0)
         if body is None:
             return None
-        return msgspec.msgpack.decode(zstandard.decompress(body), type=CachedReport)
+        return _unpack_report(body)
+
+    def drafted_cuts(self) -> list[int]:
+        """Return the positions after `begins` at which unfinished prunes were going to cut."""
+        with self.log.store.read_transaction() as connection:
+            query = select(jobs.c.number).where(
+                jobs.c.stream_id == _stream_id(connection, self.log), jobs.c.number < -self.begins
+            )
+            return [-number for number in connection.scalars(query)]
+
+    def begin_draft(self) -> None:
+        """Save an empty draft, which only says that a prune is going to cut at `begins`."""
+        with lock_stream_briefly(self.log) as connection:
+            _replace_block(connection, _stream_id(connection, self.log), -self.begins, b"")
+
+    def load_draft(self) -> CachedReport | None:
+        """Return the checkpoint of an unfinished prune up to `begins`; None if there is no valid one."""
+        draft = self._read_row(-self.begins) or b""
+        body = draft[_DIGEST_BYTES:]
+        if draft[:_DIGEST_BYTES] != self._digest(b"", body):
+            return None
+        report = _unpack_report(body)
+        last = self.log.get(report.position)
+        return report if last is not None and last.hash == report.chain_hash else None
 
     def read_block(self, block: JobBlock) -> bytes:
         """Return the body of a block, still packed. Raises BlockLost."""
-        query = (
-            select(jobs.c.body)
-            .join_from(jobs, streams, streams.c.id == jobs.c.stream_id)
-            .where(streams.c.name == self.log.stream, jobs.c.number == block.number)
-        )
-        with self.log.store.read_transaction() as connection:
-            body: bytes | None = connection.scalar(query)
+        body = self._read_row(block.number)
         if body is None or _block_number(body) != block.number:
             raise BlockLost
         return body
 
     def save(self, report: CachedReport, new: Mapping[JobBlock, bytes]) -> None:
-        """Save `new` blocks, and the checkpoint unless the log begins elsewhere or has a later checkpoint."""
+        """Save `new` blocks, and the checkpoint unless the log begins later or has a later checkpoint.
+
+        If the log still begins earlier, the checkpoint is saved as a draft.
+        """
         row = self.checkpoint_row(report)
         with lock_stream_briefly(self.log) as connection:
             stream_id = _stream_id(connection, self.log)
             for block, body in new.items():
-                _delete_blocks(connection, stream_id, [block.number])
-                values = {"number": block.number, "last_us": block.last_us, "checksum": crc32(body)}
-                connection.execute(insert(jobs).values(stream_id=stream_id, body=body, **values))
+                _replace_block(connection, stream_id, block.number, body, block.last_us)
             begins = connection.scalar(
                 select(beginnings.c.position).where(beginnings.c.stream_id == stream_id)
             )
             is_overtaken = self._read_valid_body(connection, after=report.position) is not None
-            if (begins or 0) == self.begins and not is_overtaken:
+            if (begins or 0) < self.begins:
+                body = bytes(row["body"])
+                _replace_block(connection, stream_id, -self.begins, self._digest(b"", body) + body)
+            elif (begins or 0) == self.begins and not is_overtaken:
                 replace_checkpoint(connection, stream_id, row)
 
     def checkpoint_row(self, report: CachedReport) -> dict[str, int | bytes]:
@@ -118,7 +141,7 @@ class ReportCache:
         }
 
     def delete_unused_blocks(self) -> None:
-        """Delete the blocks that the checkpoint does not list, in short transactions."""
+        """Delete all drafts, and the blocks that the checkpoint does not list, in short transactions."""
         with self.log.store.read_transaction() as connection:
             stream_id = _stream_id(connection, self.log)
             stored = set(connection.scalars(select(jobs.c.number).where(jobs.c.stream_id == stream_id)))
@@ -129,6 +152,16 @@ class ReportCache:
         for first in range(0, len(unused), _DELETED_AT_ONCE):
             with lock_stream_briefly(self.log) as connection:
                 _delete_blocks(connection, stream_id, unused[first : first + _DELETED_AT_ONCE])
+
+    def _read_row(self, number: int) -> bytes | None:
+        query = (
+            select(jobs.c.body)
+            .join_from(jobs, streams, streams.c.id == jobs.c.stream_id)
+            .where(streams.c.name == self.log.stream, jobs.c.number == number)
+        )
+        with self.log.store.read_transaction() as connection:
+            body: bytes | None = connection.scalar(query)
+        return body
 
     def _read_valid_body(self, connection: Connection, *, after: int) -> bytes | None:
         stream_id = _stream_id(connection, self.log)
@@ -163,12 +196,24 @@ def replace_checkpoint(connection: Connection, stream_id: int, row: Mapping[str,
         connection.execute(insert(checkpoints).values(stream_id=stream_id, **row))
 
 
+def _unpack_report(body: bytes) -> CachedReport:
+    return msgspec.msgpack.decode(zstandard.decompress(body), type=CachedReport)
+
+
 def _block_number(body: bytes) -> int:
     return int.from_bytes(hashlib.sha256(body).digest()[:8]) >> 1
 
 
 def _stream_id(connection: Connection, log: EventLog) -> int:
     return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
+
+
+def _replace_block(
+    connection: Connection, stream_id: int, number: int, body: bytes, last_us: int = 0
+) -> None:
+    _delete_blocks(connection, stream_id, [number])
+    values = {"number": number, "last_us": last_us, "checksum": crc32(body)}
+    connection.execute(insert(jobs).values(stream_id=stream_id, body=body, **values))
 
 
 def _delete_blocks(connection: Connection, stream_id: int, numbers: Sequence[int]) -> None:

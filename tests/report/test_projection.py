@@ -7,6 +7,7 @@ import threading
 from contextlib import closing
 from functools import partial
 from itertools import groupby
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -19,7 +20,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline
-from ganger.replay.exporting.retention import prune
+from ganger.replay.exporting.retention import prune, resume_or_begin_prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.finished_jobs import Series, jobs_with_longest_waits
@@ -28,6 +29,7 @@ from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
+from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost, CachedReport, ReportCache
 from ganger.worker.clocks import VirtualClock
@@ -203,6 +205,69 @@ def test_a_prune_leaves_nothing_to_fold(store, batches, folded_positions):
     folded_positions.clear()
     assert_equals_full_fold(open_cluster(log))
     assert folded_positions == []
+
+
+def log_with_interrupted_prune(store, batches):
+    """Return a log, and the position at which its prune was going to cut."""
+    log = filled_log(store, batches)
+    caches.build_caches(store, "default")
+    prune(open_cluster(log), 200, stop=lambda: True)
+    return log, prune(open_cluster(log), 200, dry_run=True).base.position
+
+
+@pytest.mark.slow
+def test_a_restarted_prune_folds_no_event_twice(store, batches, folded_positions):
+    log, cut = log_with_interrupted_prune(store, batches)
+    folded_positions.clear()
+    for stop in (lambda: len(folded_positions) >= 150, lambda: False):
+        assert log.position_before_start() == 0
+        resume_or_begin_prune(open_cluster(log), log.get(300).at, max_delay_us=DAY, stop=stop)
+        assert_equals_full_fold(open_cluster(log))
+    assert log.position_before_start() == cut
+    assert folded_positions == list(range(cut + 2, log.head().position + 1))
+    assert execute_sql(store, "DELETE FROM report_jobs WHERE number < 0") == 0
+
+
+def test_a_prune_is_not_resumed_if_the_retention_has_grown(sqlite_store, batches):
+    log, _ = log_with_interrupted_prune(sqlite_store, batches)
+    time = log.get(100).at
+    resume_or_begin_prune(open_cluster(log), time, max_delay_us=DAY, stop=lambda: False)
+    assert log.head_before_start().at == time
+
+
+def test_a_prune_ignores_a_damaged_draft(sqlite_store, batches):
+    log, cut = log_with_interrupted_prune(sqlite_store, batches)
+    assert execute_sql(sqlite_store, "UPDATE report_jobs SET body = substr(body, 1, 99) WHERE number < 0")
+    assert prune(open_cluster(log), cut).removed
+    assert load_cache(log).position == log.head().position
+    assert_equals_full_fold(open_cluster(log))
+
+
+def test_an_overdue_prune_waits_for_no_fold(sqlite_store, batches, caplog):
+    log, _ = log_with_interrupted_prune(sqlite_store, batches)
+    time = log.get(300).at
+    resume_or_begin_prune(open_cluster(log), time, max_delay_us=1, stop=lambda: True)
+    assert log.head_before_start().at == time
+    assert "is overdue" in caplog.text
+    assert_equals_full_fold(open_cluster(log))
+
+
+@pytest.mark.parametrize(
+    ("owner", "method", "error"),
+    [
+        (ReportCache, "begin_draft", StoreError("the disk is full")),
+        (ReportCache, "save", StoreError("the disk is full")),
+        (JobTracker, "_build_row", KeyError("a bug")),
+    ],
+)
+def test_a_failing_cache_prevents_no_prune(sqlite_store, batches, caplog, owner, method, error):
+    log = filled_log(sqlite_store, batches)
+    caches.build_caches(sqlite_store, "default")
+    cluster = open_cluster(log)
+    with patch.object(owner, method, side_effect=error):
+        assert prune(cluster, 200).removed
+    assert str(error) in "".join([caplog.text, *cluster.notes])
+    assert_equals_full_fold(cluster)
 
 
 @pytest.mark.slow
