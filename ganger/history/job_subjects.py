@@ -39,6 +39,8 @@ _KINDS_WITH_USUAL_NAMES: Final = _JOB_KINDS - {"AppWrapper", "SparkApplication"}
 """The user chooses the names of an AppWrapper's components, and of Spark's Pods."""
 _GROUP_NAME_PREFIXES: Final = ("", "pg-", "ray-")
 """KAI and KubeRay put a word before the job's name. Kueue and others put the owner's kind there."""
+_PLACEHOLDER_PREFIX: Final = "tg-"
+"""YuniKorn names a placeholder Pod after the application's id, which is often the job's name."""
 
 
 class _OwnedObject(NamedTuple):
@@ -144,7 +146,7 @@ def _subjects_with_name_of(log: EventLog, job: Ref, current: Iterable[str]) -> s
 
 
 def _subjects_with_usual_names(log: EventLog, job_kind: str, namespace: str, name: str) -> set[str]:
-    subjects: set[str] = set()
+    subjects = set(log.subjects_with_prefix(f"{POD.name}/{namespace}/{_PLACEHOLDER_PREFIX}{name}"))
     for kind in _OWNED_KINDS - _GROUP_KINDS:
         subjects.update(log.subjects_with_prefix(f"{kind}/{namespace}/{name}"))
     owner_kinds = {job_kind, *(subject.partition("/")[0] for subject in subjects)}

@@ -52,6 +52,9 @@ def count_sqlite_steps(question: Callable[[], object]) -> int:
     [
         pytest.param([owned(pod("train-x7k2p"))], id="a Pod"),
         pytest.param(
+            [owned(pod("train-0")), owned(pod("tg-train-workers-1f"), "train-0", "Pod")], id="a placeholder"
+        ),
+        pytest.param(
             [owned(group(name, 1)) for name in ("train-1f", "job-train-1f", "pg-train-1f", "ray-train-pg")],
             id="groups without Pods",
         ),
