@@ -48,6 +48,7 @@ class BackgroundVerifier:
     def add_log(self, log: EventLog, until: int) -> None:
         """Have the events of `log` up to position `until` verified."""
         self._unverified[log.stream] = range(log.position_before_start(), until)
+        self._found.pop(log.stream, None)  # a restore may have replaced the log
 
     def count_unverified_events(self) -> dict[str, int]:
         """Return the number of events that are left, for each cluster that was added."""

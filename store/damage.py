@@ -18,7 +18,7 @@ from ganger.store.errors import DamageFound, MarkedAsDamaged, StoreDamaged, Stor
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.store.tables import streams
-from ganger.store.verify import Progress, verify_log
+from ganger.store.verify import Progress, verify_log, verify_up_to
 
 logger = logging.getLogger("ganger.store")
 
@@ -42,12 +42,37 @@ def remember_damage(log: EventLog) -> Iterator[None]:
     try:
         yield
     except (CorruptLog, StoreDamaged) as error:
+        is_damaged = True
         if log.store.older_revision is None:  # older tables have no place for the mark
             try:
-                _replace_mark(log, old=None, new=str(error))
+                is_damaged = _mark_if_confirmed(log, error)
             except StoreError as refusal:
                 logger.warning("cluster %r could not be marked as damaged: %s", log.stream, refusal)
+        if not is_damaged:
+            raise StoreError(
+                f"a read of cluster {log.stream!r} failed ({error}), but its log is intact now: try again"
+            ) from error
         raise DamageFound(log.stream, error) from error
+
+
+def _mark_if_confirmed(log: EventLog, fault: CorruptLog | StoreDamaged) -> bool:
+    """Mark the log if a new connection finds damage too, and return whether it does. Raises StoreError.
+
+    The first read may have been wrong, or from before a repair or a failover.
+    """
+    position = fault.position if isinstance(fault, CorruptLog) else None
+    with closing(log.store.open_writable_twin()) as store:
+        if log.stream in read_damage_marks(store):
+            return True
+        current = EventLog(store, log.stream)
+        try:
+            if position is not None:  # this finds most damage at once
+                verify_up_to(current, position, after=position - 1)
+            verify_log(current, deep=True)
+        except (CorruptLog, StoreDamaged) as error:
+            _replace_mark(log, old=None, new=str(error))
+            return True
+    return False
 
 
 def verify_since_snapshot(log: EventLog, progress: Progress | None = None) -> int:

@@ -154,6 +154,8 @@ class Snapshots:
 
     def _outdated_format_note(self) -> str:
         advice = ": `ganger db upgrade` replaces them, which makes reading faster"
+        if self._store.older_revision is not None:
+            advice += ". Run it only when no older ganger needs this store any more"
         return f"snapshots of another version of ganger were ignored{advice if self._store.read_only else ''}"
 
     def _stream_id(self, connection: Connection) -> int | None:

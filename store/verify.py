@@ -1,7 +1,7 @@
 """Checks a whole log: the hash chain, the columns beside the lines, the head, the indexes."""
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
 from typing import Final
 
@@ -160,6 +160,24 @@ def verify_log_start(log: EventLog, on_carried: Callable[[Envelope], None] | Non
     if digest != start_hash:
         raise CorruptLog("the state at which the log begins does not match its hash", position=head.position)
     return head
+
+
+def verify_events_at(log: EventLog, positions: Sequence[int]) -> None:
+    """Verify single events of `log`, a consistent view, also carried ones. Raises CorruptLog."""
+    base = log.head_before_start()
+    with log.store.read_transaction() as connection:
+        checksums = read_carried_event_checksums(connection, log.stream)
+    if checksums is None and any(position <= base.position for position in positions):
+        verify_log_start(log)  # imported events have only their common hash chain
+    for position in positions:
+        event = log.get(position)
+        if event is None:
+            raise CorruptLog("the event is missing", position=position)
+        if position > base.position:
+            before = base if position == base.position + 1 else _head_to_continue_from(log, position - 1)
+            ChainChecker(before).check(event)
+        elif checksums is not None and checksums.get(position) != event_checksum(event):
+            raise CorruptLog("the event does not match its checksum", position=position)
 
 
 def _decode_and_compare_with_row(event: StoredEvent) -> Envelope:

@@ -6,13 +6,15 @@ import pytest
 from sqlalchemy import delete, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import rfc3339
-from ganger.store.damage import read_damage_marks
+from ganger.store.background_verifier import BackgroundVerifier
+from ganger.store.damage import read_damage_marks, remember_damage
 from ganger.store.engine import Store, open_store
-from ganger.store.errors import MarkedAsDamaged
+from ganger.store.errors import MarkedAsDamaged, StoreError
 from ganger.store.log import EventLog
 from ganger.store.tables import events
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, node, pod
@@ -162,3 +164,44 @@ def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location,
             for kind in ("pods", "jobs"):
                 reply = api.client.get(path.format(f"namespaces/default/{kind}/gone1"))
                 assert (reply.status_code, hint in reply.text) == (404, True), reply.url
+
+
+def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, store):
+    line = cluster.log.get(3).line
+    replace_line(store, 3, b"{}")
+    with cluster.log.consistent_view() as earlier:
+        earlier.head()
+        replace_line(store, 3, line)
+        with pytest.raises(StoreError, match="intact now: try again"), remember_damage(earlier):
+            verify_log(earlier)
+    assert read_damage_marks(store) == {}
+
+
+def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluster, store, ganger):
+    ganger.out("log", "prune", "--before", "12")
+    cluster.delete([(NODE, "n0")])
+    for number in range(4, 10):
+        cluster.apply([node(f"n{number}")])
+    objects = ganger.out("get", "nodes", "-o", "json")
+    replace_line(store, 9, b"{}")  # the manifest of n0
+    assert "has its present state" in ganger("db", "backup", "--salvage", "saved").err
+
+    replace_line(store, 10, cluster.log.get(10).line.replace(b"n1", b"nx"))
+    failure = ganger("db", "backup", "--salvage", "saved")  # must not replace the file
+    assert failure.code == 2
+    assert "nothing can be salvaged" in failure.err
+
+    ganger.out("--store", "new.db", "db", "restore", "saved")
+    ganger.out("--store", "new.db", "log", "verify")
+    assert ganger.out("--store", "new.db", "get", "nodes", "-o", "json") == objects
+
+
+@on_sqlite
+def test_verifier_forgets_the_damage_of_a_log_that_was_replaced(cluster, store):
+    replace_line(store, 3, b"{}")
+    with closing(BackgroundVerifier(store)) as verifier:
+        verifier.add_log(cluster.log, 10)
+        verifier.start()
+        wait_for(verifier.describe_damaged_logs)
+        verifier.add_log(cluster.log, 0)  # a restored log can lack snapshots
+        assert verifier.describe_damaged_logs() == {}

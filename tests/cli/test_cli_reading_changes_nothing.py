@@ -126,6 +126,7 @@ def test_outdated_snapshots_cause_one_warning_until_db_upgrade(ganger):
 
     (line,) = ganger("get", "pods", "--at", "4").err.splitlines()
     assert "`ganger db upgrade` replaces them" in line
+    assert "only when no older ganger needs this store" in line
     assert ganger.out("db", "upgrade") == f"0003 -> {REVISION}\n"
     assert ganger("get", "pods", "--at", "4").err == ""
     assert newest_snapshot("ganger.db") == 8

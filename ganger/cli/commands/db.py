@@ -35,6 +35,7 @@ def backup(settings: Settings, file: Path, salvage: bool) -> None:
     Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
     is replaced only when the backup is complete. Only you can read FILE.
     """
+    from ganger.cli.errors import CannotDo
     from ganger.cli.open_cluster import open_configured_store
     from ganger.store.files.backup import write_backup
 
@@ -44,6 +45,8 @@ def backup(settings: Settings, file: Path, salvage: bool) -> None:
         progress_bar("saving") as bar,
     ):
         saved = write_backup(store, out, progress=bar, salvage=_salvage_and_print_loss if salvage else None)
+        if salvage and not saved:
+            raise CannotDo("nothing can be salvaged: restore an earlier backup, or begin with an empty store")
     if file == STDIO_PATH:
         print_note(f"saved {_cluster_count_text(saved)}")
     else:

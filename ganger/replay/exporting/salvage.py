@@ -28,7 +28,7 @@ from ganger.store.errors import DamageFound, StoreDamaged
 from ganger.store.files.backup import IntactPart
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify_log, verify_log_start, verify_up_to
+from ganger.store.verify import verify_events_at, verify_log, verify_up_to
 
 _DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
 
@@ -76,12 +76,7 @@ def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents:
     rest_of_batch = (EVENT_READER.decode_event(each.type, each.line) for each in log.read(snapshot, cut))
     state = fold(_load_snapshot(log, snapshot), rest_of_batch)
     needed = older_event_positions_needed(log, state)
-    begins = log.position_before_start()
-    if any(position <= begins for position in needed):
-        verify_log_start(log)
-    for position in needed:
-        if position > begins:
-            verify_up_to(log, position, after=position - 1)
+    verify_events_at(log, needed)
     start = build_window_start(state, verify_up_to(log, cut, after=snapshot).hash)
     return LogStartWithEvents(start.head, start.line, [each.line for each in log.events_at_positions(needed)])
 
