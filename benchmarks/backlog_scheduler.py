@@ -32,6 +32,7 @@ from benchmarks.indexed_jobs import (
     key_of,
     pod_of_job,
 )
+from benchmarks.job_record import JobRecord
 from benchmarks.listed_pods import CREATED, DELETING, RUNNING, SUCCEEDED
 from benchmarks.schedule import LEASE
 from benchmarks.workbench import cpu_s
@@ -40,6 +41,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import GroupAttempted, NodesHeld, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.report.cache_fold import report_cache_of
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
@@ -53,6 +55,7 @@ FEW: Final = 1_000
 STARTS: Final = 96
 ENDING_TOGETHER: Final = 4
 NEW_PODS: Final = 10
+UNCACHED_EVENTS: Final = 50_000
 PAUSE_S: Final = 0.3
 """Between two new Pods, so that each finds the scheduler idle."""
 
@@ -62,10 +65,10 @@ _DAY_S: Final = 86_400
 
 
 def measure(few: int = FEW, runs: int = RUNS) -> list[Row]:
-    """The rows of this module. The last one needs the programs of a control plane."""
+    """The rows of this module. The last two need the programs of a control plane."""
     rows = _with_backlog(few, runs)
     if has_programs():
-        return [*rows, _new_pod(runs)]
+        return [*rows, _new_pod(runs), _new_pod_while_caches_are_built()]
     print(f"The binding of a new Pod is not measured. {HOW_TO_INSTALL}", file=sys.stderr)
     return rows
 
@@ -291,6 +294,34 @@ def _new_pod(runs: int) -> Row:
     ours, theirs = map(statistics.median, taken.values())
     what = f"from a new Pod to its binding ({ours * 1000:.0f} ms)"
     return Row("P102", what, f"kube-scheduler: {theirs * 1000:.0f} ms", ours / theirs, THE_COST)
+
+
+def _new_pod_while_caches_are_built() -> Row:
+    """Bind new Pods with both schedulers in turn, until ganger has cached a record that had no caches."""
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        real_cluster(Path(folder)) as cluster,
+        closing(open_store(f"{folder}/record.db", create=True, durable=False)) as store,
+    ):
+        log, record = EventLog(store, "default"), JobRecord(UNCACHED_EVENTS, end=int(time.time()) * SECOND)
+        record.begin(log, cluster.client.get("/api/v1/namespaces/kube-system").json()["metadata"]["uid"])
+        record.write(log, range(record.jobs))
+        cluster.create(node("node"))
+        taken: dict[str, list[float]] = {"ganger": [], "default-scheduler": []}
+        with cluster.ganger(f"{folder}/record.db", "--policy", "gpu"), cluster.kube_scheduler():
+            while report_cache_of(log).position() < UNCACHED_EVENTS:
+                for name, seconds in taken.items():
+                    pod_name = f"{name}-{len(seconds)}"
+                    seconds.append(seconds_to_bind(cluster, pod(pod_name, schedulerName=name)))
+                    cluster.delete("Pod", pod_name, gracePeriodSeconds=0)
+    ours, theirs = (seconds[1:] for seconds in taken.values())  # the first is a start
+    what = f"the same while caches are built ({_describe_times(ours)})"
+    ratio = statistics.median(ours) / statistics.median(theirs)
+    return Row("P102", what, f"kube-scheduler: {_describe_times(theirs)}", ratio, THE_COST)
+
+
+def _describe_times(seconds: list[float]) -> str:
+    return f"{statistics.median(seconds) * 1000:.0f} ms, at worst {max(seconds) * 1000:.0f} ms"
 
 
 def seconds_to_bind(cluster: RealCluster, new: Manifest) -> float:
