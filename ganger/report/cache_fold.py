@@ -17,6 +17,8 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import Event
 from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
 from ganger.domain.state.state import State
+from ganger.history.times.moments import log_start_time
+from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
@@ -46,6 +48,7 @@ class FoldResults(msgspec.Struct):
 
     closed: list[JobRow] = []
     capacity: list[CapacityStep] = []
+    sums: RoundTimeSums = msgspec.field(default_factory=RoundTimeSums)
     sample_count: int = 0
     last_sample_position: int = 0
 
@@ -66,6 +69,7 @@ class CacheFold:
             self.blocks: list[JobBlock] = []
             self.results = FoldResults()
             self.tracker = JobTracker(cluster, cluster.state_at(cache.begins))
+            self.results.sums.log_start = self.tracker.state.at
         else:
             results, _, tracked = saved.body.partition(b"\n")
             self.blocks = list(saved.blocks)
@@ -165,6 +169,10 @@ class CacheFold:
             last_us=max(map(latest_time_in_row, jobs)),
             longest_wait_us=max(map(wait_of_finished_job, jobs)),
         )
+        sums = self.results.sums
+        if not sums.log_start:  # a log that was never pruned starts with its first event
+            sums.log_start = log_start_time(self.cache.log) or 0
+        sums.add_block(block, jobs, over_by=self.tracker.state.at)
         self.blocks.append(block)
         self.unsaved[block] = body
 
@@ -211,7 +219,3 @@ def latest_time_in_row(job: JobRow) -> int:
     """Return a finished job's latest timestamp. Reports that begin after it can skip the job."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
-
-
-def wait_of_finished_job(job: JobRow) -> int:
-    return sum(job.lifecycle.wait_durations(LATEST))

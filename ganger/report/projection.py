@@ -38,7 +38,7 @@ from ganger.report.cache_fold import (
     latest_time_in_row,
     report_cache_of,
 )
-from ganger.report.finished_jobs import JobSums, ReadBlock
+from ganger.report.finished_jobs import JobSums, ReadBlock, RoundTimeSums
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
@@ -153,8 +153,10 @@ def sum_jobs_at_times(
 
     def add_finished_jobs(blocks: Sequence[JobBlock], read: ReadBlock) -> list[JobRow]:
         end = cluster.log.head().at
-        past = _FOLDS[cluster].sums_at(tuple(time for time in times if time < end))
-        left = list(past.add_blocks(blocks, read, over_by=end))
+        memory = _FOLDS[cluster]
+        stored = RoundTimeSums() if memory.fold is None else memory.fold.results.sums
+        past = memory.sums_at(tuple(time for time in times if time < end))
+        left = list(past.add_blocks(blocks, read, stored, over_by=end))
         sums.copy_sums_of(past)
         return left
 

@@ -14,12 +14,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from ganger.api.pages.timeline_chart import column_start_times
 from ganger.cli.observing import open_saved_or_running_cluster
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
-from ganger.history.timeline import DAY, build_timeline
+from ganger.history.timeline import DAY, build_timeline, window_from_log_start_to_now
 from ganger.replay.exporting.retention import prune, resume_or_begin_prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
@@ -332,6 +333,30 @@ def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
         ]
         picked = build_projection(cluster, pick=partial(jobs_with_longest_waits, 2, bool)).jobs
         assert two_longest_waits(picked) == two_longest_waits(jobs)
+
+
+@pytest.mark.parametrize("days", [5, 90, 900])
+def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days):
+    gap = days * DAY // len(batches)
+    slower = [EventBatch(drafts=each.drafts, at=each.at + index * gap) for index, each in enumerate(batches)]
+    log = filled_log(sqlite_store, slower)
+    for change in (list, partial(prune, open_cluster(log), 100)):
+        change()
+        jobs = build_projection(open_cluster(log)).jobs
+        assert load_cache(log).blocks
+        cluster = open_cluster(log)
+        window = window_from_log_start_to_now(cluster)
+        times = [window.clamp(each) for each in column_start_times(window)]
+        with monkeypatch.context() as patch:
+            patch.delattr(ReportCache, "read_block")
+            _, sums = sum_jobs_at_times(cluster, times)
+        periods = [period for job in jobs for period in job.allocated]
+        assert sums.at_times(Series.GPUS_IN_USE) == [
+            sum(each.gpus for each in periods if each.begin <= at < (each.end or at + 1)) for at in times
+        ]
+        assert sums.at_times(Series.JOBS_STARTED) == [
+            sum((job.started or at + 1) <= at < (job.ended or at + 1) for job in jobs) for at in times
+        ]
 
 
 KILLED = """
