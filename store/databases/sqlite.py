@@ -405,7 +405,7 @@ def _driver_of(connection: Connection) -> sqlite3.Connection:
 
     SQLAlchemy takes several times as long to pass on such a statement as SQLite takes to run it.
     """
-    driver = connection.connection.dbapi_connection
+    driver: object = connection.connection.dbapi_connection
     assert isinstance(driver, sqlite3.Connection)
     return driver
 
