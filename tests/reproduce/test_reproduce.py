@@ -162,5 +162,5 @@ def test_cause_that_objects_lack_is_an_error_with_both_answers(ganger, monkeypat
     other = busy_cluster()
     del other["items"][0]
     monkeypatch.setattr("ganger.reproduce.reproduce.dump_of", lambda *_: other)
-    with pytest.raises(NotReproducible, match=r"Job team/train: .* by 2 of 3.* by 3 of 3"):
+    with pytest.raises(NotReproducible, match=r"Job team/train: .* on 2 of 3.* on 3 of 3"):
         reduced(busy_cluster())
