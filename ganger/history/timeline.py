@@ -198,6 +198,15 @@ def sample_cluster_at_times(cluster: Cluster, times: Sequence[int], step: int) -
     return _build_timeline_samples(times, past + since_head)
 
 
+def cache_first_moment(cluster: Cluster) -> None:
+    """Store the totals at the log's start, which the chart of the whole log needs besides round times."""
+    head = cluster.log.head()
+    start = log_start_time(cluster.log)
+    if start is not None and start < head.at:
+        only_first = Moment(cluster.log.position_at(start), start)
+        list(_position_and_totals_at_times(cluster, [start], only_first, step=1))
+
+
 # The time of an answer
 
 
@@ -306,9 +315,10 @@ def _position_and_totals_at_times(
     """Yield the log position and the cluster's resource totals at each of `times`, before `end`."""
     if not times:
         return
-    cached = deque(
-        cluster.past_totals.load_samples(cluster.log.position_at(times[0]), end.position, every=step)
-    )
+    first = cluster.log.position_at(times[0])
+    # The first time need not be a round one: a chart of the whole log begins where the log does.
+    cached = deque(cluster.past_totals.load_samples(first, first, every=1))
+    cached += cluster.past_totals.load_samples(first + 1, end.position, every=step)
     folded = _TotalsReplayer(cluster)
     for time in times:
         while cached and cached[0].next_at <= time:

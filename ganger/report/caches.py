@@ -9,6 +9,7 @@ from itertools import pairwise
 from typing import Final
 
 from ganger.domain.errors import Expired, GangerError
+from ganger.history.timeline import cache_first_moment
 from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing, snapshots_of
 from ganger.store.catalog import stream_summaries
 from ganger.store.damage import require_no_damage_mark
@@ -50,6 +51,7 @@ def build_caches(
     fold.advance(cluster, progress=progress)
     if fold.may_save:
         fold.cache.delete_unused_blocks()
+        cache_first_moment(cluster)
     return cluster.notes
 
 
@@ -175,5 +177,7 @@ class _CacheFiller:
         fold.advance(cluster, lambda: pace() or not fold.may_save)
         if not fold.may_save:
             return cluster.notes[-1]
+        if not is_checked and not pace():
+            cache_first_moment(cluster)
         self._checked_starts[name] = cache.begins
         return None

@@ -20,7 +20,7 @@ from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
-from ganger.history.timeline import DAY, build_timeline, window_from_log_start_to_now
+from ganger.history.timeline import DAY, build_timeline, sample_cluster_at_times, window_from_log_start_to_now
 from ganger.replay.exporting.retention import prune, resume_or_begin_prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
@@ -357,6 +357,18 @@ def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, mo
         assert sums.at_times(Series.JOBS_STARTED) == [
             sum((job.started or at + 1) <= at < (job.ended or at + 1) for job in jobs) for at in times
         ]
+
+
+def test_the_first_point_of_a_chart_is_cached_although_its_time_is_not_round(
+    sqlite_store, batches, monkeypatch
+):
+    log = filled_log(sqlite_store, [EventBatch(drafts=each.drafts, at=each.at + 7) for each in batches])
+    caches.build_caches(sqlite_store, log.stream)
+    cluster = open_cluster(log)
+    start = window_from_log_start_to_now(cluster).begin
+    monkeypatch.setattr(cluster, "state_at", lambda position: pytest.fail(f"folded up to {position}"))
+    (point,) = sample_cluster_at_times(cluster, [start], DAY)
+    assert point.position == log.position_at(start) < log.head().position
 
 
 KILLED = """
