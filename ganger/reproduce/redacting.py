@@ -16,7 +16,6 @@ from ganger.domain.log.events import Payload
 from ganger.domain.log.observed_events import VerdictObserved
 from ganger.domain.observing.read_redactor import ReadRedactor
 from ganger.domain.state.state import State
-from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 from ganger.domain.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
 from ganger.replay.exporting.redact import STREAM, CannotRedact, build_redactor
 from ganger.reproduce.answers import answer_of_dump, open_dump
@@ -40,7 +39,6 @@ _SYSTEM_PREFIXES: Final = (
     "volcano.sh/",
 )
 """The labels, annotations and scheduling gates with these prefixes are named by their systems."""
-_NODE_COUNTS: Final = re.compile(r"\d+/\d+")
 _COUNT_OR_SWITCH: Final = re.compile(r"\d{1,5}|true|false")
 
 
@@ -88,9 +86,5 @@ class _ObjectRedactor(ReadRedactor):
             return value
         return super()._redact_label_value(key, value)
 
-    def _redact_message_word(self, match: re.Match[str]) -> str:
-        return match[0] if _NODE_COUNTS.fullmatch(match[0]) else super()._redact_message_word(match)
-
     def _redact_scheduler_name(self, name: str) -> str:
-        is_known = name in ("ganger", "kueue") or adapter_for_scheduler(name) is not None
-        return name if is_known else super()._redact_scheduler_name(name)
+        return name if name in ("ganger", "kueue") else super()._redact_scheduler_name(name)
