@@ -4,7 +4,7 @@ from collections import Counter
 from typing import Final, assert_never
 
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
-from ganger.domain.findings.stops import JobStops, Stop, StopCause
+from ganger.domain.findings.stops import OWN_FAILURES, PREEMPTIONS, JobStops, Stop, StopCause
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, first_few
@@ -39,14 +39,13 @@ def describe_stop(stop: Stop) -> Phrase:
 
 def describe_last_eviction(stops: JobStops, *, names_pods: bool) -> Phrase:
     """Return words such as `a, b were preempted at TIME by Job hot`; none if no Pod was ever evicted."""
-    own_faults = (StopCause.PROBE_FAILED, StopCause.CONTAINER_FAILED, StopCause.RESTARTED_BY_OPERATOR)
-    stop = next((each for each in reversed(stops.stops) if each.cause not in own_faults), None)
+    stop = next((each for each in reversed(stops.stops) if each.cause not in OWN_FAILURES), None)
     if stop is None:
         return ()
     victims = "it was"
     if names_pods and stop.pods and stop.cause is not StopCause.PREEMPTED_BY_QUEUE:
         victims = f"{first_few(stop.pods)} {by_count(len(stop.pods), 'was', 'were')}"
-    if stop.cause in (StopCause.PREEMPTED_BY_SCHEDULER, StopCause.PREEMPTED_BY_QUEUE):
+    if stop.cause in PREEMPTIONS:
         by: Phrase = () if stop.preemptor is None else (" by ", RefList.of(stop.preemptor))
         return (f"{victims} preempted at {rfc3339(stop.at)}", *by)
     reason = f" ({stop.said.reason})" if stop.said else ""

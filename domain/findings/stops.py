@@ -28,7 +28,9 @@ class StopCause(enum.StrEnum):
     RESTARTED_BY_OPERATOR = "restartedByOperator"
 
 
-OWN_FAILURES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED, StopCause.RESTARTED_BY_OPERATOR)
+PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.PREEMPTED_BY_SCHEDULER)
+FAILURES: Final = (StopCause.PROBE_FAILED, StopCause.CONTAINER_FAILED)
+OWN_FAILURES: Final = (*FAILURES, StopCause.RESTARTED_BY_OPERATOR)
 """The causes that do not come from outside the job."""
 
 

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
+from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
 from ganger.domain.kube.times import SECOND
@@ -32,7 +32,7 @@ from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.disruptions import TAINTED
-from ganger.domain.workloads.stops.merging import FAILURES, PodRun, merge_signs
+from ganger.domain.workloads.stops.merging import PodRun, merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.domain.workloads.stops.pod_runs import PodRuns
 from ganger.domain.workloads.stops.signs import signs_in, signs_in_object

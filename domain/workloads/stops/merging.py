@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import JobStops, Stop, StopCause, StopSign
+from ganger.domain.findings.stops import FAILURES, PREEMPTIONS, JobStops, Stop, StopCause, StopSign
 from ganger.domain.kube.times import SECOND
 from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
@@ -29,7 +29,6 @@ SLOW_END_US: Final = 11 * 60 * SECOND
 """The time that a grace period may take, or that members may wait for a lost peer."""
 _NEVER: Final = 2**63
 
-FAILURES: Final = (StopCause.PROBE_FAILED, StopCause.CONTAINER_FAILED)
 _DISRUPTIONS: Final = (
     StopCause.PREEMPTED_BY_QUEUE,
     StopCause.PREEMPTED_BY_SCHEDULER,
@@ -42,7 +41,6 @@ _DISRUPTIONS: Final = (
     StopCause.RESTARTED_BY_OPERATOR,
 )
 """The most specific cause is the first."""
-PREEMPTIONS: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.PREEMPTED_BY_SCHEDULER)
 _BY_QUEUE: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.EVICTED_BY_QUEUE)
 _REACTIONS: Final = (StopCause.RESTARTED_BY_OPERATOR, StopCause.EVICTED_BY_QUEUE)
 

@@ -10,7 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Ref, join_first_few
 from ganger.domain.findings.shown import render_quote
-from ganger.domain.findings.stops import JobStops, Stop, StopCause
+from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.why.answer.explanation import ShownStop, StopSummary
 from ganger.why.answer.shown_remedies import render_remedies
@@ -18,11 +18,10 @@ from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import LONGEST_REPLACEMENT_US
 from ganger.why.checks.forbidden_commands import delegate_if_forbidden
 
-_CRASHES: Final = (StopCause.CONTAINER_FAILED, StopCause.PROBE_FAILED)
 _CAUSES_BY_CODE: Final[dict[str, tuple[StopCause, ...]]] = {
-    Code.STARTUP_CRASHED: _CRASHES,
-    Code.STARTUP_INIT_FAILED: _CRASHES,
-    Code.STARTUP_RUNTIME_FAILED: _CRASHES,
+    Code.STARTUP_CRASHED: FAILURES,
+    Code.STARTUP_INIT_FAILED: FAILURES,
+    Code.STARTUP_RUNTIME_FAILED: FAILURES,
     Code.STARTUP_EVICTED: (StopCause.EVICTED_BY_KUBELET,),
     Code.STARTUP_NODE_GONE: (StopCause.NODE_LOST,),
     Code.STARTUP_NODE_NOT_READY: (StopCause.NODE_LOST,),
@@ -91,7 +90,7 @@ def _last_stops_of_repeated_causes(known: JobStops) -> Iterator[Stop]:
 def _has_recovered(case: Case, stop: Stop) -> bool:
     """Return True if the job got over `stop`, so that today's wait has another origin, such as scaling."""
     running = [pod for pod in case.job.bound if pod.phase == "Running" and pod.deletion is None]
-    if stop.cause in _CRASHES and any(pod.uid == stop.pod_uid for pod in running):
+    if stop.cause in FAILURES and any(pod.uid == stop.pod_uid for pod in running):
         return True
     replaced_by = stop.at + LONGEST_REPLACEMENT_US
     if any(pod.phase == "Pending" and pod.created_us <= replaced_by for pod in case.job.pods):
