@@ -21,6 +21,7 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, STATUS_KEY
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
 from ganger.domain.workloads.registry import READ_KINDS
 
@@ -53,14 +54,18 @@ _READ: Final = {(kind.group, kind.name): kind.versions for kind in (*KINDS, *_ON
 
 SCHEDULING_KINDS_BY_NAME: Final = {(kind.group, kind.name): kind for kind in KINDS}
 """The kinds that scheduling reads, by API group and name."""
-DECLARED: Final = {(each.kind.group, each.kind.name): each for each in (*READ_KINDS, LEASE)}
+DECLARED: Final = {
+    (each.kind.group, each.kind.name): each for each in (*READ_KINDS, LEASE, AUTOSCALER_STATUS)
+}
 """The kinds that are only read, by API group and name."""
 EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 
 
-def is_needed_kind(api_group: str, kind: str) -> bool:
-    """Whether objects of this kind can matter to the start of a job."""
+def is_needed_kind(api_group: str, kind: str, key: str = "") -> bool:
+    """Whether objects of this kind can matter to the start of a job. Of ConfigMaps, only one `key` does."""
     name = api_group, kind
+    if DECLARED.get(name) is AUTOSCALER_STATUS:
+        return key == STATUS_KEY
     return (
         name in SCHEDULING_KINDS_BY_NAME
         or name in EVENTS

@@ -195,7 +195,7 @@ class ReadTally:
 
     def count_and_check_needed(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
         """Count an object as read or skipped; return True if ganger needs its kind, or `is_job` is set."""
-        wanted = is_job or is_needed_kind(api_group, kind) or self.is_kind_declared(api_group, kind)
+        wanted = is_job or is_needed_kind(api_group, kind, name) or self.is_kind_declared(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1

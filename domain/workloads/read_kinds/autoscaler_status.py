@@ -1,0 +1,164 @@
+"""The status of Cluster Autoscaler: the only ConfigMap that ganger reads.
+
+The autoscaler rewrites its text in each loop. Logs and dumps have a parsed `status` in place of that text,
+without the times of these heartbeats. Source: cluster-autoscaler, clusterstate/api/types.go.
+"""
+
+import re
+from datetime import datetime
+from typing import Annotated, Any, Final
+
+import msgspec
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.objects import find_manifest
+from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
+
+STATUS_NAMESPACE: Final = "kube-system"
+STATUS_NAME: Final = "cluster-autoscaler-status"
+STATUS_KEY: Final = f"{STATUS_NAMESPACE}/{STATUS_NAME}"
+MAX_SILENCE_US: Final = 15 * 60 * SECOND
+"""The age at which a status is stale. By default, the autoscaler writes it every ten seconds."""
+
+AUTOSCALER_STATUS: Final = ReadKind(
+    Kind(name="ConfigMap", group="", versions=("v1",), plural="configmaps"),
+    fields(
+        status=fields(
+            "health silentSince",
+            groups=fields(
+                "minSize maxSize target registered ready notStarted unregistered longUnregistered "
+                "health scaleUp scaleUpSince errorCode",
+                "name",
+                errorMessage=FieldContent.TEXT,
+            ),
+        )
+    ),
+)
+
+_WRITTEN_AT: Final = re.compile(
+    r"^(?:time:|Cluster-autoscaler status at) \W?(\S+) ([\d:]+)\S* ([+-]\d\d)(\d\d)", re.MULTILINE
+)
+_CODE: Final = re.compile(r"[\w.-]{1,80}")
+
+
+class NodeGroup(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """A node group. `target` is the number of nodes that the cloud was asked for.
+
+    `scale_up` is NoActivity, InProgress, Backoff or Unhealthy. A group without nodes may have no
+    `scale_up_since`. `error_message` is the provider's, and can name an account: quote it only in `said`.
+    """
+
+    name: str
+    min_size: int
+    max_size: int
+    target: int
+    registered: int = 0
+    ready: int = 0
+    not_started: int = 0
+    unregistered: int = 0
+    long_unregistered: int = 0
+    health: str = ""
+    scale_up: str = ""
+    scale_up_since: Annotated[datetime, msgspec.Meta(tz=True)] | None = None
+    error_code: str = ""
+    error_message: str = ""
+
+    @property
+    def scale_up_since_us(self) -> int | None:
+        return parse_rfc3339(self.scale_up_since.isoformat()) if self.scale_up_since else None
+
+    @property
+    def is_at_maximum(self) -> bool:
+        return self.target >= self.max_size
+
+    @property
+    def is_in_backoff(self) -> bool:
+        return self.scale_up == "Backoff"
+
+    @property
+    def is_scaling_up(self) -> bool:
+        return self.scale_up == "InProgress"
+
+
+class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
+    """What the autoscaler reports. `silent_since` is the time of its last write, if that is too long ago.
+
+    Empty `groups` are unknown: the status is stale, initializing, or in another format.
+    """
+
+    groups: tuple[NodeGroup, ...] = ()
+    health: str = ""
+    silent_since: str = ""
+
+
+@once_per_state
+def autoscaler_status(state: State) -> AutoscalerStatus | None:
+    """Return the status of Cluster Autoscaler; None if it does not exist or was not read."""
+    if (manifest := find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)) is None:
+        return None
+    try:
+        return msgspec.convert(manifest.get("status"), AutoscalerStatus)
+    except msgspec.ValidationError:
+        return AutoscalerStatus()
+
+
+def with_parsed_status(config_map: bytes | msgspec.Raw, at: int) -> bytes | msgspec.Raw:
+    """Replace the ConfigMap's text by its `status` at the time `at`. A dump's object has no text, and stays."""
+    manifest = msgspec.json.decode(config_map)
+    if (text := _value_at(manifest, "data.status")) is None:
+        return config_map
+    return msgspec.json.encode({"metadata": manifest["metadata"], "status": _parse_status(str(text), at)})
+
+
+def _parse_status(text: str, at: int) -> AutoscalerStatus:
+    from ganger.domain.admission.documents import read_documents  # YAML loads slowly
+
+    try:
+        if found := _WRITTEN_AT.search(text):
+            written = parse_rfc3339(found.expand(r"\1T\2\3:\4"))
+            if at - written > MAX_SILENCE_US:
+                return AutoscalerStatus(silent_since=rfc3339(written))
+        (document,) = read_documents(text, STATUS_KEY)
+        groups = sorted(map(_parse_group, document.value.get("nodeGroups") or ()), key=lambda each: each.name)
+    except (BadRequest, TypeError, ValueError, msgspec.ValidationError):
+        return AutoscalerStatus()  # such as the plain text of old versions, which still shows an autoscaler
+    return AutoscalerStatus(
+        groups=tuple(groups), health=_code_at(document.value, "clusterWide.health.status")
+    )
+
+
+def _parse_group(group: Any) -> NodeGroup:
+    counts = _value_at(group, "health.nodeCounts")
+    found = {
+        "name": _value_at(group, "name"),
+        "minSize": _value_at(group, "health.minSize"),
+        "maxSize": _value_at(group, "health.maxSize"),
+        "target": _value_at(group, "health.cloudProviderTarget"),
+        "registered": _value_at(counts, "registered.total"),
+        "ready": _value_at(counts, "registered.ready"),
+        "notStarted": _value_at(counts, "registered.notStarted"),
+        "unregistered": _value_at(counts, "unregistered"),
+        "longUnregistered": _value_at(counts, "longUnregistered"),
+        "health": _code_at(group, "health.status"),
+        "scaleUp": _code_at(group, "scaleUp.status"),
+        "scaleUpSince": _value_at(group, "scaleUp.lastTransitionTime"),
+        "errorCode": _code_at(group, "scaleUp.backoffInfo.errorCode"),
+        "errorMessage": _value_at(group, "scaleUp.backoffInfo.errorMessage"),
+    }
+    return msgspec.convert({name: value for name, value in found.items() if value is not None}, NodeGroup)
+
+
+def _code_at(value: Any, path: str) -> str:
+    """Return a field if it is one word. Codes are never hidden, so they must not have a message."""
+    code = str(_value_at(value, path) or "")
+    return code if _CODE.fullmatch(code) else ""
+
+
+def _value_at(value: Any, path: str) -> Any:
+    for name in path.split("."):
+        value = value.get(name) if isinstance(value, dict) else None
+    return value
