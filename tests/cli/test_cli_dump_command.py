@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -19,6 +18,7 @@ from support.api_servers.scripted_api_server import (
 from support.commands.cli_world import Ganger
 from support.commands.serving import serving
 from support.objects.build import group, node, pod
+from support.suite.programs import require_kubectl
 
 OWN = {kind.resource for kind in KINDS}
 ONLY_READ = {"events", *(kind.resource for kind in BUILT_IN)}
@@ -91,7 +91,7 @@ def test_printed_command_runs_in_kubectl_and_dumps_nodes_pods_and_groups(
         server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group("g", minimum=1))
         server.post("/api/v1/namespaces/default/pods", pod("a", group="g"))
         line = ganger.out("dump-command", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
-        path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
+        path = f"{require_kubectl().parent}{os.pathsep}{os.environ['PATH']}"
         done = subprocess.run(
             ["sh", "-c", line], check=True, capture_output=True, env={"PATH": path, "HOME": str(folder)}
         )

@@ -16,6 +16,7 @@ from support.commands.forking import search_path
 from support.commands.serving import serving
 from support.objects.build import Manifest, group, node, pod
 from support.running.observed import RECORDINGS, read_changes
+from support.suite.programs import require_kubectl
 
 GANG = [group("llama", 2), *(pod(f"llama-{number}", gpu=8, group="llama") for number in range(2))]
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples" / "clusters"
@@ -187,7 +188,7 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
         kubeconfig = write_kubeconfig(folder, server.url)
         path = search_path()
         done = subprocess.run(
-            ["kubectl", "ganger", "why", "llama"],
+            [require_kubectl(), "ganger", "why", "llama"],
             capture_output=True,
             text=True,
             check=False,

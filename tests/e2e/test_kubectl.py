@@ -3,28 +3,25 @@
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 import yaml
 
-from support.api_servers.real_api_server import ASSETS, needs_assets
 from support.commands.serving import TIMEOUT_S, Server, serving
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import FILE
+from support.suite.programs import require_kubectl
 
 pytestmark = pytest.mark.slow
-
-KUBECTL = Path(sys.executable).with_name("kubectl")
 
 
 class Kubectl:
     """kubectl in `folder`, whose current context is a cluster of `server`."""
 
-    def __init__(self, folder: Path, server: Server, program: Path = KUBECTL) -> None:
-        self.program = program
+    def __init__(self, folder: Path, server: Server) -> None:
+        self.program = require_kubectl()
         self.folder = folder
         self.server = server
         self.use(str(server.client.base_url))
@@ -190,32 +187,29 @@ def test_kubectl_applies_and_queries_volume_and_dra_objects(tmp_path: Path) -> N
         assert "Tested" in kubectl("get pv acme-disk")
 
 
-@pytest.fixture(params=["newest", pytest.param("control-plane", marks=needs_assets)])
-def each_kubectl(request: pytest.FixtureRequest, kubectl: Kubectl, tmp_path: Path) -> Kubectl:
-    """Return the newest kubectl, then that of the control plane, which is 1.34 in CI."""
-    program = KUBECTL if request.param == "newest" else Path(ASSETS, "kubectl")
-    return Kubectl(tmp_path, kubectl.server, program)
-
-
-def test_kubectl_wait_sees_a_condition_that_is_met_while_nothing_changes(each_kubectl: Kubectl) -> None:
-    each_kubectl("create priorityclass quiet --value=7")
-    printed = each_kubectl("wait priorityclass/quiet --for=jsonpath={.value}=7 --timeout=20s")
+@pytest.mark.parametrize("streams_lists", ["true", "false"])
+def test_kubectl_wait_sees_a_condition_that_is_met_while_nothing_changes(kubectl, streams_lists) -> None:
+    kubectl("create priorityclass quiet --value=7")
+    waiting = "wait priorityclass/quiet --for=jsonpath={.value}=7 --timeout=20s"
+    requests = kubectl(waiting, "-v=6", KUBE_FEATURE_WatchListClient=streams_lists)
+    assert ("sendInitialEvents=true" in requests) == (streams_lists == "true")
+    printed = kubectl(waiting, KUBE_FEATURE_WatchListClient=streams_lists)
     assert printed == "priorityclass.scheduling.k8s.io/quiet condition met"
-    each_kubectl("delete priorityclass quiet")
+    kubectl("delete priorityclass quiet")
 
 
-def test_kubectl_says_that_the_server_has_no_jobs(each_kubectl: Kubectl) -> None:
+def test_kubectl_says_that_the_server_has_no_jobs(kubectl: Kubectl) -> None:
     creation = "create job train --image=trainer"
-    each_kubectl.write("job.yaml", json.loads(each_kubectl(f"{creation} --dry-run=client -o json")))
-    printed = each_kubectl("apply -f job.yaml", code=1)
+    kubectl.write("job.yaml", json.loads(kubectl(f"{creation} --dry-run=client -o json")))
+    printed = kubectl("apply -f job.yaml", code=1)
     assert printed.startswith("Warning: this server has no Jobs")
     assert 'no matches for kind "Job"' in printed
-    assert each_kubectl(creation, code=1).startswith("error: failed to create job: this server has no Jobs")
+    assert kubectl(creation, code=1).startswith("error: failed to create job: this server has no Jobs")
 
 
-def test_kubectl_applies_a_list_and_the_server_checks_its_fields(each_kubectl: Kubectl) -> None:
+def test_kubectl_applies_a_list_and_the_server_checks_its_fields(kubectl: Kubectl) -> None:
     items = [node("listed"), node("mistyped") | {"spec": {"typo": 1}}]
-    each_kubectl.write("list.yaml", {"apiVersion": "v1", "kind": "List", "items": items})
-    printed = each_kubectl("apply -f list.yaml --dry-run=server", code=1)
+    kubectl.write("list.yaml", {"apiVersion": "v1", "kind": "List", "items": items})
+    printed = kubectl("apply -f list.yaml --dry-run=server", code=1)
     assert "node/listed created" in printed
     assert 'unknown field "spec.typo"' in printed

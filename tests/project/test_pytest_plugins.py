@@ -24,6 +24,12 @@ def test_store(store):
     if store == "{skipped}":
         pytest.skip("no server here")
 """
+NEEDING_KUBECTL = """
+from support.suite.programs import require_kubectl
+
+def test_one(): require_kubectl()
+def test_other(): require_kubectl()
+"""
 SAMPLED = """
 import pytest
 
@@ -118,6 +124,21 @@ def test_size_decides_which_cases_of_slow_tests_run_unless_tests_are_named(
     size: str, words: tuple[str, ...], expected: str, tmp_path: Path
 ) -> None:
     assert expected in _pytest(tmp_path, SAMPLED, "true", *words, size=size).stdout
+
+
+@pytest.mark.parametrize("version", [None, "v1.20.2"])
+def test_missing_or_old_program_is_named_in_one_line_and_fails_ci(version, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.delenv("KUBEBUILDER_ASSETS", raising=False)
+    if version:
+        (tmp_path / "kubectl").write_text(f"#!/bin/sh\necho Client Version: {version}")
+        (tmp_path / "kubectl").chmod(0o755)
+    run = _pytest(tmp_path, NEEDING_KUBECTL, "")
+    assert run.returncode == pytest.ExitCode.OK
+    assert [line for line in run.stdout.splitlines() if "kubectl" in line] == [
+        "Left out 2 of the tests. To run them, install kubectl 1.32 or newer."
+    ]
+    assert _pytest(tmp_path, NEEDING_KUBECTL, "true").returncode == pytest.ExitCode.TESTS_FAILED
 
 
 def test_unknown_size_is_refused(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 import ssl
 import subprocess
-import sys
 from functools import cache
 from itertools import product
 from pathlib import Path
@@ -12,6 +11,7 @@ import trustme
 import yaml
 
 from support.paths import REPO
+from support.suite.programs import require_kubectl
 
 POSTGRESQL, SQLITE = VARIANTS = REPO / "deploy", REPO / "deploy" / "sqlite"
 SCHEDULER = REPO / "deploy" / "scheduler"
@@ -19,7 +19,7 @@ SCHEDULER = REPO / "deploy" / "scheduler"
 
 @cache
 def kustomized(folder: Path) -> list[Any]:
-    command = [Path(sys.executable).with_name("kubectl"), "kustomize", folder]
+    command = [require_kubectl(), "kustomize", folder]
     run = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (run.returncode, run.stderr) == (0, "")
     return list(yaml.safe_load_all(run.stdout))

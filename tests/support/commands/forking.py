@@ -51,8 +51,9 @@ def python() -> list[str]:
 
 
 def search_path() -> str:
-    """A PATH for shells, on which `ganger` is forked."""
-    return os.pathsep.join((str(_start_warm_process()), str(BIN), os.environ["PATH"]))
+    """A PATH for shells, on which `ganger` is forked, and kubectl is that of the control plane."""
+    folders = (_start_warm_process(), BIN, os.environ.get("KUBEBUILDER_ASSETS"), os.environ["PATH"])
+    return os.pathsep.join(str(folder) for folder in folders if folder)
 
 
 @cache

@@ -3,7 +3,6 @@
 import argparse
 import os
 import shlex
-import shutil
 import signal
 import subprocess
 import sys
@@ -13,10 +12,11 @@ from contextlib import ExitStack
 from itertools import chain
 from pathlib import Path
 
-from support.api_servers.real_api_server import ASSETS, has_programs, real_api_server
+from support.api_servers.real_api_server import has_programs, real_api_server
 from support.real_nodes import chart, guest
 from support.real_nodes.cluster import temporary_namespace
 from support.real_nodes.playing import SITUATIONS, STEP_TIMEOUT_S, needs_guest, play_all
+from support.suite.programs import find_kubectl
 
 
 def main() -> int:
@@ -30,7 +30,7 @@ def main() -> int:
     named = [name for name in (*SITUATIONS, chart.NAME) if any(part in name for part in options.only or [""])]
     anywhere = [name for name, steps in SITUATIONS.items() if not needs_guest(steps)]
     names = [name for name in named if name in anywhere or not options.context]
-    kubectl = shutil.which("kubectl", path=ASSETS) or shutil.which("kubectl")
+    kubectl = find_kubectl()
     if not names:
         return _cannot_run(f"no situation that can run here has {' or '.join(options.only)} in its name")
     if not options.context and not has_programs():
@@ -56,7 +56,7 @@ def main() -> int:
                 ("--kubeconfig", str(folder / "admin.kubeconfig"), "--context", "real"),
                 guest.IMAGE,
             )
-        cluster = stack.enter_context(temporary_namespace(kubectl, flags, folder, shell))
+        cluster = stack.enter_context(temporary_namespace(str(kubectl), flags, folder, shell))
         print(f"Namespace {cluster.name}; logs and answers are in {folder}", flush=True)
         end = time.monotonic() + (chart.START_TIMEOUT_S if setup else STEP_TIMEOUT_S if shell else 0)
         while not (node := cluster.usable_node()):

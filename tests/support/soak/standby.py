@@ -12,11 +12,11 @@ class Standby:
 
     def __init__(self, server: Postgres, folder: Path) -> None:
         self._server, self._folder = server, folder
-        self._data = Path(server.execute("SHOW data_directory")[0][0])
+        self._data = server.folder
 
     def catch_up(self) -> None:
         """Copy the running server. No later commit reaches the standby."""
-        [(programs,)] = self._server.execute("SELECT setting FROM pg_config WHERE name = 'BINDIR'")
+        programs = self._server.programs
         if self._folder.exists():
             shutil.rmtree(self._folder)
         copy = [f"{programs}/pg_basebackup", "-d", self._server.uri, "-D", self._folder, "-c", "fast", "-N"]

@@ -1,5 +1,5 @@
 """What every run of the tests has: Hypothesis profiles, a time limit, the mark `slow`, and no test of
-PostgreSQL, in a browser, of a real kube-apiserver, or with helm or Prometheus skipped unseen in CI.
+PostgreSQL, in a browser, of a real kube-apiserver, or with kubectl, helm or Prometheus skipped unseen.
 
 Loaded by `-p support.suite.plugins` (pyproject.toml). Only HYPOTHESIS_PROFILE=soak draws fresh examples.
 """
@@ -17,6 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
+from support.suite.programs import NOT_INSTALLED
 from support.suite.rounds import SIZE, rounds
 
 # Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
@@ -40,7 +41,7 @@ os.environ.setdefault("GOGC", "300")  # control planes live for seconds, and nee
 
 MEMORY = "/dev/shm"
 
-NEEDED = ("postgres", "browser", "kube-apiserver", "helm", "prometheus", "promtool")
+NEEDED = ("postgres", "browser", "kube-apiserver", "kubectl", "helm", "prometheus", "promtool")
 """Words in the name of a test that CI must run, or in the reason why it was skipped."""
 
 
@@ -72,6 +73,22 @@ class NeededMustRun:
             terminalreporter.section("tests were skipped that CI must run", red=True)
             for nodeid in self.skipped:
                 terminalreporter.line(nodeid)
+
+
+class MissingPrograms:
+    """Says in one line, instead of one for each test, what was left out for lack of a program."""
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_report_teststatus(self, report: pytest.TestReport) -> tuple[str, str, str] | None:
+        return ("left out", "s", "LEFT OUT") if self._missing_program(report) else None
+
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
+        if reports := terminalreporter.stats.get("left out"):
+            programs = ", and ".join(sorted({self._missing_program(report) for report in reports}))
+            terminalreporter.line(f"Left out {len(reports)} of the tests. To run them, install {programs}.")
+
+    def _missing_program(self, report: pytest.TestReport) -> str:
+        return report.longrepr[2].partition(NOT_INSTALLED)[2] if isinstance(report.longrepr, tuple) else ""
 
 
 def pytest_collection_finish() -> None:
@@ -118,7 +135,9 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(50_000)  # as the command and the server do
     _use_memory_for_temp_files()
     config.addinivalue_line("markers", "slow(one_in, ci_one_in): smaller runs leave out cases of this test")
-    if SIZE != "few":
+    if SIZE == "few":
+        config.pluginmanager.register(MissingPrograms(), "missing-programs")
+    else:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
 
 
