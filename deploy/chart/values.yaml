@@ -38,7 +38,7 @@ policy:
 
 scheduler:
   replicas: 2 # one leads
-  extraArgs: [] # such as --preempt-others
+  extraArgs: [] # such as --preempt-others or --single-zone-node-groups
   resources:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 2Gi}

@@ -45,7 +45,7 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The log follows a real cluster: the first event of such a log.
 
     The objects after it were observed there, and taken as they were. The event is repeated when `minor`,
-    `minor_from`, `schedules`, `scope`, `evicts_others` or `gpu_resources` changes.
+    `minor_from`, `schedules`, `scope`, `evicts_others`, `gpu_resources` or `single_zone_node_groups` changes.
     """
 
     cluster: str = ""
@@ -67,6 +67,8 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The values of `spec.schedulerName` for whose Pods ganger decides."""
     scope: ReadScope | None = None
     """The limits of what was read. Before schema version 6, only the sentences in `lacks` have them."""
+    single_zone_node_groups: bool = False
+    """Whether `ganger schedule` was told that an autoscaler adds the nodes of a gang in one zone."""
     source: str
     """What was read: `objects`, `watch`, `audit` or `api`. Several sources are joined by ` and `."""
 

@@ -31,7 +31,6 @@ from ganger.domain.workloads.read_kinds.published_policy import (
     LEASE,
     LEASE_NAMESPACE,
     POLICY,
-    PublishedPolicy,
     parse_published_policy,
 )
 from ganger.domain.workloads.trimming.declaration import (
@@ -176,7 +175,7 @@ class ReadRedactor(Redactor):
         if found is None or (found.is_gpu and found.gpu_settings is None):
             return ""
         if not found.is_gpu:
-            found = PublishedPolicy(found.policy, found.holder, found.default_profiles)
+            found = replace(found, order=None, hold_factor=None, hold_after=None)
         return msgspec.json.encode(replace(found, holder=self.name(found.holder))).decode()
 
     def _redact_field(self, field: str, value: Any) -> Any:

@@ -200,7 +200,7 @@ def _member_reason_suffix(log: EventLog, stored: StoredEvent, verdict: VerdictOb
         if not isinstance(other, VerdictObserved) or other.condition != POD_SCHEDULED:
             continue
         reasons = message_reasons(other.message)
-        if other.reason == "Unschedulable" and reasons not in VAGUE_REASONS:
+        if other.reason.startswith("Unschedulable") and reasons not in VAGUE_REASONS:
             return f" (Pod {other.subject.rpartition('/')[2]}: {', '.join(reasons)})"
     return ""
 

@@ -5,6 +5,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
 from ganger.domain.errors import Forbidden
 from ganger.domain.log.events import Payload
 from ganger.domain.state.state import State
@@ -26,6 +28,7 @@ class SchedulerRole(NamedTuple):
 
     name: str
     evicts_others: bool = False
+    single_zone_node_groups: bool = False
 
 
 class SchedulerHook(Protocol):
@@ -51,9 +54,13 @@ def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Pay
     ganger no longer schedules the Pods of an earlier scheduler name.
     """
     assert state.observed is not None, "a recorder has begun the log"
-    if role is None:
-        return state.observed.scheduler_change_events(())
-    return state.observed.scheduler_change_events((role.name,), evicts_others=role.evicts_others)
+    changed = replace(
+        state.observed,
+        schedules=() if role is None else (role.name,),
+        evicts_others=role is not None and role.evicts_others,
+        single_zone_node_groups=role is not None and role.single_zone_node_groups,
+    )
+    return [] if changed == state.observed else [changed]
 
 
 def require_no_scheduler(cluster: Cluster) -> None:

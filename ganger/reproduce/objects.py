@@ -18,6 +18,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.controllers.scale_up import has_single_zone_node_groups
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.read_kinds.published_policy import (
@@ -105,7 +106,8 @@ def _policy_leases(state: State) -> Iterator[dict[str, Any]]:
     if state.policy is None:
         return
     for scheduler in state.schedules or state.config.scheduler_names:
-        annotations = {POLICY: policy_annotation(state.config, "ganger")}
+        single_zone = has_single_zone_node_groups(state, scheduler)
+        annotations = {POLICY: policy_annotation(state.config, "ganger", single_zone_node_groups=single_zone)}
         yield {
             "apiVersion": LEASE.kind.api_version,
             "kind": LEASE.kind.name,

@@ -6,7 +6,6 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.conditions import UNSCHEDULABLE
@@ -22,11 +21,12 @@ from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
-    autoscaler_of,
+    SCALE_UP_TIMEOUT_US,
     lasting_limit,
     need_hidden_from_autoscaler,
 )
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.schedule.api_requests import pod_api_path
 from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
@@ -36,16 +36,18 @@ WAITING_FOR_GANG: Final = "WaitingForGang"
 NO_SCALE_UP: Final = "UnschedulableWithoutScaleUp"
 """The reasons of Pods for which no node must be bought. Autoscalers react only to `Unschedulable`."""
 
-_SIGNS_VALID_US: Final = 60 * SECOND
-
 
 class DesiredPodStatus(NamedTuple):
-    """The status to write to a pending Pod. A `condition` of None leaves its PodScheduled condition as is."""
+    """The status to write to a pending Pod. A `condition` of None leaves its PodScheduled condition as is.
+
+    With `keeps_request`, a Pod that asks for nodes goes on asking. Only the API server knows whether it does.
+    """
 
     key: str
     uid: str
     condition: StatusCondition | None
     nominated: str | None
+    keeps_request: bool = False
 
     @property
     def api_paths(self) -> tuple[str]:
@@ -56,6 +58,8 @@ class DesiredPodStatus(NamedTuple):
             return {}
         status: dict[str, Any] = {}
         wanted = {} if self.condition is None else {POD_SCHEDULED: self.condition}
+        if self.keeps_request and find_condition(found, POD_SCHEDULED).get("reason") == UNSCHEDULABLE:
+            wanted = {}
         if conditions := changed_conditions(found, wanted):
             status["conditions"] = conditions
         if ((found.get("status") or {}).get("nominatedNodeName") or None) != self.nominated:
@@ -95,8 +99,9 @@ def desired_pod_status(
 
 
 def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
-    """Say why an autoscaler's nodes would not start a refused gang; empty if they may, or there is none.
+    """Say why an autoscaler's nodes would not start a refused gang; empty if they may.
 
+    Signs of an autoscaler do not count: they come and go with its Events, so equal gangs would differ.
     A gang with reserved nodes asks even at a limit, since Karpenter would else remove these empty nodes.
     """
     if entity.is_pod or entity.gate is not None or (group := state.group_of(entity.name)) is None:
@@ -109,9 +114,25 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
         obstacle = lasting_limit(state, (pod.spec.shape for pod in pods), spare)
     if obstacle is None:
         return ""
-    stamp = now // _SIGNS_VALID_US, bool(state.read_objects.get(NODE_POOL.name))
-    who = state.cached(futile_scale_up_message, stamp, lambda: autoscaler_of(state))
-    return who and f"{who} is not asked for nodes: {obstacle.why}."
+    who = karpenter.KARPENTER if read_node_pools(state) else "A node autoscaler, if there is one,"
+    return f"{who} is not asked for nodes: {obstacle.why}."
+
+
+def is_node_arriving(state: State, pod: Pod, now: int) -> bool:
+    """Return whether an autoscaler's last answer to `pod` is a node that is neither ready nor overdue."""
+    answers = (
+        cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
+        for said in events_about(state, pod.namespace, pod.uid)
+    )
+    answer = next(filter(None, answers), None)
+    if answer is None or not answer.coming:
+        return False
+    is_registered = answer.node in state.node_records
+    if is_registered and not karpenter.is_node_initializing(state.nodes.facts(answer.node).labels):
+        return False
+    # Karpenter repeats its Event for one NodeClaim. Cluster Autoscaler repeats it for another scale-up.
+    began_us = answer.said.since if answer.claim else answer.said.last
+    return now - began_us <= SCALE_UP_TIMEOUT_US
 
 
 def _describe_gang_topology_labels(state: State, pod: Pod) -> str:

@@ -16,7 +16,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
-from ganger.record.handover import LEASE_POLL_S
+from ganger.record.handover import LEASE_POLL_S, SchedulerRole
 from ganger.record.obstacles import Obstacle
 from ganger.schedule.api_requests import RequestSender, ServerAnswer, WriteRequest
 from ganger.schedule.leading import RENEW_DEADLINE_S, Leadership
@@ -77,7 +77,7 @@ class NameLease:
             return None
         return self._failure or self._unanswered
 
-    def acquire_or_renew(self, config: SchedulerConfigured) -> None:
+    def acquire_or_renew(self, config: SchedulerConfigured, role: SchedulerRole) -> None:
         """Acquire or renew the Lease without blocking, and publish the policy on it. Raises NameTaken."""
         if self._asked is not None and self._asked[1].done():
             (method, answer), self._asked = self._asked, None
@@ -87,9 +87,10 @@ class NameLease:
                 self._send_request(WriteRequest("GET", self._path))
             else:
                 holder = self._lead.lease.holder
-                self._send_request(
-                    self._build_set_holder_request(self._version, holder, policy_annotation(config, holder))
+                policy = policy_annotation(
+                    config, holder, single_zone_node_groups=role.single_zone_node_groups
                 )
+                self._send_request(self._build_set_holder_request(self._version, holder, policy))
 
     def release(self) -> None:
         """Clear the Lease's holder, so that the next leader need not wait for it to expire."""

@@ -327,7 +327,7 @@ class LeaderTerm:
         self._lead.raise_if_lost()
         self._versions.update_from_watch(arrivals)
         if self._lead.is_leading():
-            self._name_lease.acquire_or_renew(self._cluster.state.config)
+            self._name_lease.acquire_or_renew(self._cluster.state.config, self.role)
 
     def reconcile_once(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Make the decisions that are due, and give each actuator a turn.

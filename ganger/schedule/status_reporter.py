@@ -37,6 +37,8 @@ from ganger.domain.state.gpu.services import bound_and_pending_replicas
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.node_pools import read_node_pools
+from ganger.domain.workloads.controllers.scale_up import need_hidden_from_autoscaler
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.desired_status import (
@@ -44,6 +46,7 @@ from ganger.schedule.desired_status import (
     desired_pod_status,
     futile_scale_up_message,
     ignored_topology_message,
+    is_node_arriving,
 )
 from ganger.schedule.kube_events import EventWriter
 from ganger.schedule.outdated_statuses import MAX_PER_TURN, OutdatedStatuses
@@ -60,6 +63,8 @@ _SETBACKS: Final = {
     ev.HoldPaused: EventType("HoldPaused", "Normal", "Scheduling"),
 }
 _RECHECK_SCALE_UP_US: Final = 10 * SECOND
+_AWAIT_SCALE_UP_US: Final = 30 * SECOND
+"""For so long, a new leader waits for an autoscaler's Events about the requests of the last leader."""
 GATED_DELAY_US: Final = 2 * SECOND
 """The delay before the Pods of a gated gang report it. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
@@ -98,9 +103,12 @@ class StatusReporter:
         """By uid: the evicted Pods that may still be spared, each with its Event."""
         self._explains_from_s = 0.0
         self._next_reminder_us = 0
+        self._leads_since_us = 0
 
     def reconcile_once(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state, now = turn_context.cluster.state, turn_context.now
+        if turn_context.is_first:
+            self._leads_since_us = now
         # 1. Turn new log events into Kubernetes Events, and update the groups that they concern.
         groups = self._reset(state) if turn_context.is_first else {}
         for event in turn_context.events:
@@ -258,14 +266,22 @@ class StatusReporter:
         reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
             reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
-        if futile := futile_scale_up_message(state, entity, now):
+        futile = futile_scale_up_message(state, entity, now)
+        keeps_request = bool(futile) and self._may_nodes_be_arriving(state, entity, now)
+        if keeps_request or (futile and read_node_pools(state)):
             self._due_us[entity.name] = now + _RECHECK_SCALE_UP_US  # a node that goes causes no new attempt
         for pod in state.pending_pods_of(entity):
             wanted = desired_pod_status(state, entity, pod, short, reserved, futile)
             if wanted is not None:
-                self._pods.set_desired(pod.key, wanted)
+                self._pods.set_desired(pod.key, wanted._replace(keeps_request=keeps_request))
                 if entity.gate is not None and wanted.condition is not None:
                     self._events.queue_event(pod, FAILED, wanted.condition.message, now)
+
+    def _may_nodes_be_arriving(self, state: State, entity: Entity, now: int) -> bool:
+        pods = list(state.pending_pods_of(entity))
+        if now < self._leads_since_us + _AWAIT_SCALE_UP_US and need_hidden_from_autoscaler(state, pods):
+            return True  # the last leader may have had other settings, or an earlier release
+        return any(is_node_arriving(state, pod, now) for pod in pods)
 
     def _report_unschedulable(self, turn_context: TurnContext) -> None:
         """Queue FailedScheduling, with the cause, for the Pods that the last attempt could not place."""

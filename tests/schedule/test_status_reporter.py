@@ -26,6 +26,8 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.gpu.reservations import active_reservations
+from ganger.domain.volumes.topology import ZONE
+from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.progress import RecorderProgress
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
@@ -531,3 +533,71 @@ def test_kept_capacity_and_gang_release_emit_events_and_update_metrics(world):
     assert world.notes("g1", "Preempted") == []
     assert measured("ganger_released_pods_total") == 1
     assert measured("ganger_held_nodes", purpose="lostMember") == 0
+
+
+ASKS, WITHHELD = "Unschedulable", "UnschedulableWithoutScaleUp"
+
+
+def _zone_gang(name):
+    pods = [_pod(f"ml/{name}{index}", 100, {NAME: name, MINIMUM: "2"}) for index in range(2)]
+    for each in pods:
+        each["metadata"]["annotations"] = {"kueue.x-k8s.io/podset-required-topology": ZONE}
+    return pods
+
+
+def _scale_up_event(pod, now):
+    return {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "scale-up", "namespace": "ml", "uid": "uid-scale-up"},
+        "involvedObject": {"apiVersion": "v1", "kind": "Pod", **pod["metadata"]},
+        "source": {"component": "cluster-autoscaler"},
+        "reason": "TriggeredScaleUp",
+        "message": "pod triggered scale-up: [{gpu 0->2 (max: 8)}]",
+        "lastTimestamp": rfc3339(now),
+    }
+
+
+def _restart(world, *, single_zone):
+    world.commit(role_change_events(world.cluster.state, SchedulerRole("ganger", False, single_zone)))
+    world.restart()
+    world.turn()
+
+
+def _reasons_after(world, minutes, gang):
+    world.now += minutes * 60 * SECOND
+    if decision := decide(world.cluster.state, world.now):
+        world.commit(decision.payloads)
+    world.settle()
+    return {world.condition(f"ml/{gang}{index}")["reason"] for index in range(2)}
+
+
+@pytest.mark.parametrize("single_zone", [False, True])
+@pytest.mark.parametrize("order", ["!ab", "a!b", "ab!"])
+def test_equal_gangs_ask_alike_whenever_an_event_reveals_the_autoscaler(world, order, single_zone):
+    if single_zone:
+        _restart(world, single_zone=True)
+    for step in order:
+        if step == "!":
+            world.put(_scale_up_event(_zone_gang("a")[0], world.now))
+        else:
+            world.put(*_zone_gang(step))
+            assert _reasons_after(world, 1, step) == {ASKS if single_zone else WITHHELD}
+    world.restart()
+    assert _reasons_after(world, 1, "a") == _reasons_after(world, 1, "b")
+
+
+def test_a_request_outlasts_restarts_while_its_nodes_arrive_and_is_not_renewed(world):
+    _restart(world, single_zone=True)
+    for gang in "ab":
+        world.put(*_zone_gang(gang))
+        assert _reasons_after(world, 1, gang) == {ASKS}
+    _restart(world, single_zone=False)
+    assert _reasons_after(world, 0, "a") == {ASKS}, "the Events may not be read yet"
+    world.put(_scale_up_event(_zone_gang("a")[0], world.now))
+    assert _reasons_after(world, 1, "b") == {WITHHELD}
+    _restart(world, single_zone=False)
+    assert _reasons_after(world, 12, "a") == {ASKS}
+    assert _reasons_after(world, 3, "a") == {WITHHELD}
+    _restart(world, single_zone=False)
+    assert _reasons_after(world, 0, "a") == {WITHHELD}

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -23,9 +24,16 @@ from ganger.domain.workloads.controllers.unlisted_capacity import program_name_h
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.domain.workloads.reporters.cluster_autoscaler import CLUSTER_AUTOSCALER, Distance, ScaleUpObstacle
 from ganger.domain.workloads.reporters.karpenter import KARPENTER
 
+SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
+"""After this time, both autoscalers give up a node that has not registered."""
+SINGLE_ZONE_FLAG: Final = "--single-zone-node-groups"
+
+_ZONE_SUFFIXES: Final = ("/zone", "/zone-id", "/region")
+"""The ends of the label keys for which all nodes of a zone have one value."""
 _SIGNS: Final = {CLUSTER_AUTOSCALER: "cluster-autoscaler|ClusterAutoscaler", KARPENTER: "karpenter"}
 
 
@@ -174,19 +182,38 @@ def need_hidden_from_autoscaler(state: State, pods: Sequence[Pod]) -> ScaleUpObs
     if any(each.followers for each in groups):
         why = "it sees only the leaders, which need room for the Pods that are created after them"
         return ScaleUpObstacle(why, "let the job create all its Pods at once, without an exclusive topology")
+    keys = filter(None, (each.topology_key for each in groups))
+    return next(filter(None, (_hidden_topology(state, pods, key) for key in keys)), None)
+
+
+def _hidden_topology(state: State, pods: Sequence[Pod], key: str) -> ScaleUpObstacle | None:
+    """Return an obstacle unless the Pods, the NodePools or the setting keep new nodes in one `key`."""
     shapes = dict.fromkeys(pod.spec.shape for pod in pods)
-    for key in filter(None, (each.topology_key for each in groups)):
-        pools = (pool for shape in shapes for pool in _suitable(read_node_pools(state) or (), shape))
-        values = {pool.label_values(key) for pool in pools}
-        is_pinned = len(values) == 1 and len(next(iter(values)) or ()) == 1
-        if not (is_pinned or all(_asks_for_one_domain(shape, key) for shape in shapes)):
-            why = f"it does not see that the gang needs one {key}, and would spread its nodes"
-            cure = f"give the Pods a required pod affinity to each other, with the topologyKey {key}"
-            if values == {frozenset()}:
-                why = f"the gang needs one {key}, and no NodePool gives its nodes that label"
-                cure = f"give a NodePool the label {key}, with one value"
-            return ScaleUpObstacle(why, cure)
-    return None
+    if all(_asks_for_one_domain(shape, key) for shape in shapes):
+        return None
+    pools = (pool for shape in shapes for pool in _suitable(read_node_pools(state) or (), shape))
+    values = {pool.label_values(key) for pool in pools}
+    if values == {frozenset()}:
+        why = f"the gang needs one {key}, and no NodePool gives its nodes that label"
+        return ScaleUpObstacle(why, f"give a NodePool the label {key}, with one value")
+    stated = {value for each in values for value in each or ()}
+    if len(values) == len(stated) == 1:
+        return None
+    cure = f"give the Pods a required pod affinity to each other, with the topologyKey {key}"
+    if key.endswith(_ZONE_SUFFIXES) and len(stated) <= 1:
+        scheduler = pods[0].spec.scheduler
+        if has_single_zone_node_groups(state, scheduler):
+            return None
+        is_ganger = scheduler in (state.schedules or ("ganger",)) or published_policy(state, scheduler)
+        if is_ganger and not values:
+            cure += f"; or, if the node groups are in one zone, run ganger schedule with {SINGLE_ZONE_FLAG}"
+    return ScaleUpObstacle(f"it does not see that the gang needs one {key}, and would spread its nodes", cure)
+
+
+def has_single_zone_node_groups(state: State, scheduler: str) -> bool:
+    """Return whether the Lease of `scheduler`, or else its log, shows `--single-zone-node-groups`."""
+    settings = published_policy(state, scheduler) or (scheduler in state.schedules and state.observed)
+    return bool(settings and settings.single_zone_node_groups)
 
 
 def _asks_for_one_domain(shape: PodShape, key: str) -> bool:

@@ -37,6 +37,7 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
     order: str | None = None
     hold_factor: float | None = None
     hold_after: str | None = None
+    single_zone_node_groups: bool = False
 
     @property
     def is_gpu(self) -> bool:
@@ -56,7 +57,9 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
         return None if faults else policy
 
 
-def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
+def policy_annotation(
+    config: SchedulerConfigured, holder: str, *, single_zone_node_groups: bool = False
+) -> str:
     """Encode the policy settings of `config` as JSON, for the annotation on the scheduler's Lease."""
     from ganger.domain.admission.configuration.policy import dump_policy
 
@@ -68,6 +71,8 @@ def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
         "defaultProfiles": is_default,
         "holder": holder,
     }
+    if single_zone_node_groups:
+        more["singleZoneNodeGroups"] = True
     return msgspec.json.encode(settings | more).decode()
 
 

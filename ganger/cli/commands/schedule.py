@@ -30,6 +30,11 @@ _MAX_NAME_LENGTH = 253
 @click.option(
     "--preempt-others", is_flag=True, help="Allow Pods of other schedulers as victims of preemption."
 )
+@click.option(
+    "--single-zone-node-groups",
+    is_flag=True,
+    help="The autoscaler adds a gang's nodes in one zone, so gangs that need one zone may ask for nodes.",
+)
 @click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True, help="Refused, with the reason.")
 @policy_options
 @recording_options
@@ -39,6 +44,7 @@ def command(
     /,
     name: str,
     preempt_others: bool,
+    single_zone_node_groups: bool,
     namespaces: tuple[str, ...],
     config: "SchedulerConfigured | None",
     **given: Any,
@@ -61,7 +67,7 @@ def command(
         from ganger.schedule.scheduler import Replica
         from ganger.why.checks.runner import headline_text_for
 
-        role = SchedulerRole(name, preempt_others)
+        role = SchedulerRole(name, preempt_others, single_zone_node_groups)
         return Replica(
             cluster,
             client,

@@ -1,15 +1,14 @@
 """The last answer of Cluster Autoscaler or Karpenter to each Pod without a node."""
 
 from itertools import takewhile
-from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
+from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
@@ -17,9 +16,6 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, 
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready
 from ganger.why.checks.common.pod_faults import unbound_pods
-
-SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
-"""After this time, both autoscalers give up a node that has not registered."""
 
 
 def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:

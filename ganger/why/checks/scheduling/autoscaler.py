@@ -16,6 +16,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
+    SCALE_UP_TIMEOUT_US,
     autoscaler_of,
     count_pods_without_room,
     nearest_obstacle,
@@ -30,7 +31,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
-from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, autoscaler_replies_to_pods
+from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 
 _ANSWERS: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 _LACKS: Final = frozenset(
