@@ -83,6 +83,11 @@ rules:
 - apiGroups: [workload.codeflare.dev]
   resources: [appwrappers]
   verbs: [list, watch]
+# Optional: the node groups of Cluster Autoscaler. ganger reads it only in kube-system.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [cluster-autoscaler-status]
+  verbs: [list, watch]
 # `ganger schedule` publishes its policy on the Lease of its --name.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

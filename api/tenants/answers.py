@@ -29,6 +29,7 @@ from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
+from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT
 
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _RedactingResponse, if it has one."""
@@ -91,7 +92,7 @@ def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], boo
     access = user_access_of(request)
 
     def can_see_object(subject: str) -> bool:
-        if Ref.parse(subject).kind in CROSS_NAMESPACE_KINDS:
+        if Ref.parse(subject).kind in CROSS_NAMESPACE_KINDS or subject == STATUS_SUBJECT:
             return access.sees_all
         home = namespace_of(subject)
         return home is None or access.can_see_namespace(home)

@@ -13,6 +13,7 @@ from ganger.api.tenants.common_words import WORD, may_be_name
 from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
+from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT
 from ganger.store.log import EventLog
 
 _EMPTY_JSON: Final = msgspec.Raw(b"")
@@ -61,6 +62,8 @@ def needs_cluster_wide_right(subject: str) -> bool:
 
     False for a PersistentVolume, which the namespaces that claim it may see too.
     """
+    if subject == STATUS_SUBJECT:
+        return True  # a provider's error can name an account
     kind, slash, _ = subject.partition("/")
     return bool(slash) and kind in CROSS_NAMESPACE_KINDS and kind != PERSISTENT_VOLUME.name
 

@@ -8,6 +8,9 @@ clusterName: ""
 # Refuse to install or upgrade while a Secret is missing. With false, the Pods wait for their Secrets.
 checkSecrets: true
 
+# The right to read one ConfigMap, cluster-autoscaler-status. With false, ganger does not know the autoscaler's node groups.
+readAutoscalerStatus: true
+
 image:
   repository: ganger # build it with deploy/Containerfile, and name your registry here
   tag: "" # default: the version of the chart, or no tag with a digest

@@ -24,6 +24,11 @@ from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_
 from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, SCHEDULING_KINDS_BY_NAME
+from ganger.domain.workloads.read_kinds.autoscaler_status import (
+    AUTOSCALER_STATUS,
+    STATUS_SUBJECT,
+    status_without_messages,
+)
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, stored_event_key
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
@@ -114,6 +119,8 @@ class ReadRedactor(Redactor):
         if isinstance(payload, ObjectGone):
             return {"key": key}
         manifest = msgspec.json.decode(payload.object)
+        if declared is AUTOSCALER_STATUS:
+            manifest["status"] = status_without_messages(manifest)
         redacted = self._redact_by_field_rule(
             manifest,
             {**declared.kept, SUMMARY: FieldContent.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}},
@@ -122,7 +129,7 @@ class ReadRedactor(Redactor):
         if "kind" in manifest:
             version = self._api_version_if_well_known(manifest.get("apiVersion")) or declared.kind.api_version
             redacted |= {"apiVersion": version, "kind": declared.kind.name}
-        if declared is LEASE:
+        if declared in (LEASE, AUTOSCALER_STATUS):
             redacted["metadata"]["namespace"] = key.partition("/")[0]
         if declared is KUBE_EVENT:
             redacted["by"] = self._redact_message(manifest["by"])
@@ -152,6 +159,8 @@ class ReadRedactor(Redactor):
         namespace, _, name = key.partition("/")
         if kind == "ServiceAccount" and name == _DEFAULT_ACCOUNT:
             return f"{self.name(namespace)}/{name}"
+        if f"{kind}/{key}" == STATUS_SUBJECT:
+            return key
         if kind == LEASE.kind.name and namespace == LEASE_NAMESPACE:
             return f"{namespace}/{self._redact_scheduler_name(name)}"
         uid, _, slot = name.rpartition(".")

@@ -55,7 +55,7 @@ def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> No
         raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": {rule}')
     if is_needed_kind(kind.group, kind.name) or is_secret_or_config_map(kind.name):
         rule = (
-            "ganger never reads Secrets or ConfigMaps"
+            "ganger never reads Secrets or ConfigMaps as jobs"
             if is_secret_or_config_map(kind.name)
             else "it is built in"
         )

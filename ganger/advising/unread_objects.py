@@ -11,6 +11,7 @@ from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.scale_up import autoscaler_of
+from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_scope import (
     _has_listed_from_server,
@@ -42,7 +43,9 @@ def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     if not state.node_records and not any(
         cluster.log.events_of_type(NodeAdded.__name__, until=state.position, limit=1)
     ):
-        is_complete = has_listed_all(state, NODE) or state.read_objects.get(NODE_POOL.name)
+        is_complete = (
+            has_listed_all(state, NODE) or state.read_objects.get(NODE_POOL.name) or _reports_no_node(state)
+        )
         if is_complete and not any(state.bound_pods()) and autoscaler_of(state):
             return None  # it is scaled to zero
         advice = "" if is_listing_forbidden(state, NODE) else f". {_SAVE_NODES}"
@@ -58,6 +61,12 @@ def find_unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
         f"{were} not read ({first_few(names)}). {_SAVE_NODES}"
     )
     return UnreadNodes(text, all_of_them=False)
+
+
+def _reports_no_node(state: State) -> bool:
+    """Whether Cluster Autoscaler says that all its groups are empty."""
+    groups = status.groups if (status := autoscaler_status(state)) else ()
+    return bool(groups) and not any(each.registered for each in groups)
 
 
 def is_pod_list_trustworthy(cluster: Cluster, state: State) -> bool:

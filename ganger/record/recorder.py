@@ -50,6 +50,7 @@ from ganger.record.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.record.autoscaler_follower import AutoscalerFollower
 from ganger.record.change_sorter import TICK_S, ChangeSorter
 from ganger.record.clock_check import ClockCheck
 from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
@@ -176,6 +177,7 @@ class Recorder:
             awaited=self._awaited,
         )
         self._reflectors.minor = minor
+        self._autoscaler = AutoscalerFollower(client)
         self._tick_s = TICK_S
         self._stopped = Flag()
         self._seen: list[Observation] = []
@@ -205,8 +207,9 @@ class Recorder:
             self.commit_events([replace(observed, gpu_resources=self._gpu_resources)])
         self._reflectors.start(self._collections, discover_every_s)
         try:
-            while not self._stopped.is_set() and self._reflectors.failure is None:
-                self._run_loop_turn()
+            with self._autoscaler.running(discover_every_s):
+                while not self._stopped.is_set() and self._reflectors.failure is None:
+                    self._run_loop_turn()
         finally:
             self._sorter.close()
             self._reflectors.stop()
@@ -304,6 +307,7 @@ class Recorder:
         self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY_ARRIVALS else TICK_S
         self._check_clock()
         self._record_gap_if_loop_stalled("paused", PAUSED_US)
+        self._seen += self._autoscaler.take()
         for arrival in arrivals:
             if isinstance(arrival, Changed):
                 self._versions[arrival.scope] = arrival.version

@@ -268,7 +268,7 @@ def test_a_dump_has_the_owners_of_pods_and_the_kinds_that_are_asked_for(ganger: 
         dump = "dump", "-o", str(file), "--kubeconfig", str(write_kubeconfig(folder, server.url))
         assert "did you mean sweeps.lab.example.com?" in ganger.error(*dump, "--also", "swep")
         for word in ("secrets", "cm", "SealedSecret"):
-            assert "never has Secrets or ConfigMaps" in ganger.error(*dump, "--also", word)
+            assert "Secrets and ConfigMaps cannot be added" in ganger.error(*dump, "--also", word)
         assert ganger(*dump, "--also", "da", "--also", "sweeps", "--also", "pods").code == 0
     kinds = {each["kind"] for each in json.loads(file.read_text())["items"]}
     assert {"DaemonSet", "Dashboard", "Sweep"} <= kinds

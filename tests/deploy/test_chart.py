@@ -103,6 +103,12 @@ def test_chart_renders_the_same_objects_as_kustomize(values: Any, folder: Path) 
     assert _rendered(values) == _by_name(each for each in kustomized(folder) if each["kind"] != "Namespace")
 
 
+def test_chart_can_omit_the_right_to_read_the_autoscalers_status() -> None:
+    expected = _rendered({})
+    assert expected["ClusterRole/ganger-recorder"]["rules"].pop()["resources"] == ["configmaps"]
+    assert _rendered({"readAutoscalerStatus": False}) == expected
+
+
 def test_chart_version_and_policy_schema_match_the_code() -> None:
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)

@@ -13,11 +13,15 @@ from ganger.api.access import PathRight, Right
 from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS, access_rules_by_route
 from ganger.domain.kube.kinds import KINDS
 from support.api_servers.recorder_resources import RESOURCES
-from support.commands.deployed import grants
+from support.commands.deployed import deployed, grants
 
 
 def test_recorder_role_grants_exactly_list_and_watch_on_read_resources() -> None:
-    assert grants("ganger-recorder") == {(verb, *each) for verb in ("list", "watch") for each in RESOURCES}
+    read = (*RESOURCES, ("", "configmaps"))
+    assert grants("ganger-recorder") == {(verb, *each) for verb in ("list", "watch") for each in read}
+    rules = deployed("ClusterRole")["ganger-recorder"]["rules"]
+    names = [each["resourceNames"] for each in rules if "configmaps" in each["resources"]]
+    assert names == [["cluster-autoscaler-status"]]
 
 
 def test_read_resources_include_no_configmaps_secrets_or_wildcard() -> None:

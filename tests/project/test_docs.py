@@ -28,6 +28,8 @@ def test_documented_cli_role_grants_list_and_watch_on_needed_resources() -> None
     rules = yaml.safe_load((REPO / "deploy" / "cli-role.yaml").read_text(encoding="utf-8"))["rules"]
     lease = rules.pop()
     assert (lease["resources"], lease["resourceNames"], lease["verbs"]) == (["leases"], ["ganger"], ["get"])
+    status = rules.pop()
+    assert (status["resources"], status["resourceNames"]) == (["configmaps"], ["cluster-autoscaler-status"])
     allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
     assert allowed == set(RESOURCES)
     assert all(rule["verbs"] == ["list", "watch"] for rule in rules)

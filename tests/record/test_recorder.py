@@ -128,7 +128,7 @@ def test_restarted_recorder_resumes_without_relist_or_duplicate_events(recording
     assert sorted(recording.types()[:-2]) == ["ClusterObserved", "KindListed", "NamespaceAdded", "NodeAdded"]
     assert (figures.kinds["pods"].lists, figures.kinds["pods"].objects) == (0, 2)
     asked = {path.rpartition("/")[2] for path, _ in recording.server.requests}
-    assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version"}
+    assert asked - {plural for _, plural in RESOURCES} == {"api", "apis", "version", "configmaps"}
 
 
 @pytest.mark.slow

@@ -10,6 +10,11 @@
 {{- $_ := set $object.metadata "annotations" $.Values.serviceAccount.annotations }}
 {{- end }}
 {{- if and (eq $object.kind "ClusterRole") (eq $file "recorder-role.yaml") }}
+{{- range $object.rules }}
+{{- if and (has "configmaps" .resources) (not $.Values.readAutoscalerStatus) }}
+{{- $_ := set $object "rules" (without $object.rules .) }}
+{{- end }}
+{{- end }}
 {{- range $.Values.kinds }}
 {{- $crd := splitn "." 2 .metadata.name }}
 {{- $rule := dict "apiGroups" (list $crd._1) "resources" (list $crd._0) "verbs" (list "list" "watch") }}

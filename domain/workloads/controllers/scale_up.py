@@ -22,6 +22,7 @@ from ganger.domain.workloads.controllers.node_pools import (
 )
 from ganger.domain.workloads.controllers.unlisted_capacity import program_name_hints
 from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
@@ -56,10 +57,15 @@ def autoscaler_marks(texts: Iterable[str]) -> list[str]:
 
 @once_per_state
 def autoscaler_of(state: State) -> str:
-    """Return the name of the cluster's autoscaler, by its signs or its NodePools; empty if it shows none."""
+    """Return the name of the cluster's autoscaler, by its status, signs or NodePools; empty if none."""
+    status = autoscaler_status(state)
+    if status and status.groups:
+        return CLUSTER_AUTOSCALER
     hints = "\n".join(program_name_hints(state))
     found = (name for name, sign in _SIGNS.items() if re.search(sign, hints))
-    return next(found, KARPENTER if state.read_objects.get(NODE_POOL.name) else "")
+    if state.read_objects.get(NODE_POOL.name):
+        return next(found, KARPENTER)
+    return next(found, CLUSTER_AUTOSCALER if status else "")
 
 
 def count_pods_without_room(
@@ -84,6 +90,9 @@ def predict_autoscaler_help(
     """Predict whether the autoscaler may add nodes for these counts of Pods by shape."""
     if not autoscaler or not all(may_select_new_node(shape, None) for shape in lacking):
         return AutoscalerOutlook()
+    if autoscaler != KARPENTER and (status := autoscaler_status(state)) and status.silent_since:
+        why = f"it has not written its status since {status.silent_since}"
+        return AutoscalerOutlook(obstacle=ScaleUpObstacle(why, f"check that {autoscaler} runs, or add nodes"))
     if autoscaler != KARPENTER:
         return AutoscalerOutlook(f"{autoscaler} may add nodes")
     if not is_kind_read(state, NODE_POOL):

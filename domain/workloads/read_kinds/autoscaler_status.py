@@ -21,6 +21,7 @@ from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind,
 STATUS_NAMESPACE: Final = "kube-system"
 STATUS_NAME: Final = "cluster-autoscaler-status"
 STATUS_KEY: Final = f"{STATUS_NAMESPACE}/{STATUS_NAME}"
+STATUS_SUBJECT: Final = f"ConfigMap/{STATUS_KEY}"
 MAX_SILENCE_US: Final = 15 * 60 * SECOND
 """The age at which a status is stale. By default, the autoscaler writes it every ten seconds."""
 
@@ -32,7 +33,7 @@ AUTOSCALER_STATUS: Final = ReadKind(
             groups=fields(
                 "minSize maxSize target registered ready notStarted unregistered longUnregistered "
                 "health scaleUp scaleUpSince errorCode",
-                "name",
+                name=FieldContent.TEXT,  # so that it is redacted as in the messages of Events
                 errorMessage=FieldContent.TEXT,
             ),
         )
@@ -98,8 +99,18 @@ class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
 @once_per_state
 def autoscaler_status(state: State) -> AutoscalerStatus | None:
     """Return the status of Cluster Autoscaler; None if it does not exist or was not read."""
-    if (manifest := find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)) is None:
-        return None
+    manifest = find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)
+    return None if manifest is None else _status_in(manifest)
+
+
+def status_without_messages(manifest: dict[str, Any]) -> Any:
+    """Return the `status` of a logged manifest with only the code of each error."""
+    status = _status_in(manifest)
+    groups = [msgspec.structs.replace(each, error_message="") for each in status.groups]
+    return {**msgspec.to_builtins(status), "groups": msgspec.to_builtins(groups)}
+
+
+def _status_in(manifest: dict[str, Any]) -> AutoscalerStatus:
     try:
         return msgspec.convert(manifest.get("status"), AutoscalerStatus)
     except msgspec.ValidationError:
@@ -107,7 +118,7 @@ def autoscaler_status(state: State) -> AutoscalerStatus | None:
 
 
 def with_parsed_status(config_map: bytes | msgspec.Raw, at: int) -> bytes | msgspec.Raw:
-    """Replace the ConfigMap's text by its `status` at the time `at`. A dump's object has no text, and stays."""
+    """Replace the ConfigMap's text by its `status` at the time `at`. A dump has done so already."""
     manifest = msgspec.json.decode(config_map)
     if (text := _value_at(manifest, "data.status")) is None:
         return config_map

@@ -46,9 +46,9 @@ def command(
 ) -> None:
     """Save a running cluster in a file, to ask about it later or elsewhere.
 
-    The file is a JSON List, which -f reads. It has only the fields that ganger reads: no Secret, ConfigMap,
-    `env` or command line. It does have names, labels, images, conditions and the messages of Events, so read
-    it before you share it.
+    The file is a JSON List, which -f reads. It has only the fields that ganger reads: no Secret, `env` or
+    command line, and no ConfigMap but the status of Cluster Autoscaler. It does have names, labels, images,
+    conditions and messages, so read it before you share it.
     """
     from ganger.cli.atomic_write import write_atomically
     from ganger.cli.console import format_kind_counts

@@ -13,6 +13,11 @@ import msgspec
 
 from ganger.domain.kube.kinds import EVENT, Kind
 from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.read_kinds.autoscaler_status import (
+    AUTOSCALER_STATUS,
+    STATUS_NAME,
+    STATUS_NAMESPACE,
+)
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
@@ -62,13 +67,18 @@ class Collection(NamedTuple):
         return f"{root}{inside}/{self.kind.plural}"
 
     def field_selector(self, *, watch: bool = False) -> dict[str, str]:
-        """Return the query parameter that filters out routine Events; empty for other kinds.
+        """Return the query parameter that filters out routine Events, and all ConfigMaps but one.
 
         Watches also drop `Started` Events: they help to diagnose postStart hooks, but are too frequent.
         """
+        if self.kind.resource == AUTOSCALER_STATUS.kind.resource:
+            return {"fieldSelector": f"metadata.name={STATUS_NAME}"}  # a rule with resourceNames requires it
         unwanted = (*_ROUTINE_REASONS, "Started") if watch else _ROUTINE_REASONS
         is_event = self.kind.resource == EVENT.resource
         return {"fieldSelector": ",".join(f"reason!={each}" for each in unwanted)} if is_event else {}
+
+
+AUTOSCALER_STATUSES: Final = Collection(AUTOSCALER_STATUS.kind, STATUS_NAMESPACE)
 
 
 class Page(NamedTuple):

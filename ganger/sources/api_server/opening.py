@@ -50,7 +50,13 @@ from ganger.sources.api_server.kubeconfig import (
     kubeconfig_files,
     load_context,
 )
-from ganger.sources.api_server.lists import Collection, Page, fetch_page, list_all_objects
+from ganger.sources.api_server.lists import (
+    AUTOSCALER_STATUSES,
+    Collection,
+    Page,
+    fetch_page,
+    list_all_objects,
+)
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation
 
@@ -156,6 +162,8 @@ def open_live_cluster_source(
                 client, moments, [kind for kind in others if kind not in meant], tally
             )
         moments = yield_then_fetch_policy_leases(client, moments, tally)
+        if any(kind.resource == AUTOSCALER_STATUSES.kind.resource for kind in served):
+            moments = _yield_then_fetch_autoscaler_status(client, moments, tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
@@ -179,7 +187,7 @@ def _resolve_also_flag_kinds(word: str, served: Sequence[Kind]) -> list[Kind]:
         kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
     ]
     if any(is_secret_or_config_map(kind.name) for kind in kinds):
-        raise ClusterError(f'--also: Invalid value: "{word}": a dump never has Secrets or ConfigMaps')
+        raise ClusterError(f'--also: Invalid value: "{word}": Secrets and ConfigMaps cannot be added')
     if not kinds:
         names = {
             kind.name.lower(): kind.resource for kind in served if not is_secret_or_config_map(kind.name)
@@ -272,6 +280,24 @@ def _yield_then_fetch_owners(
             return
         done.update(wanted)
         moments = _list_all_as_observations(client, begun, tally)
+
+
+def _yield_then_fetch_autoscaler_status(
+    client: ApiClient, moments: Iterator[TimedObservation], tally: ReadTally
+) -> Iterator[TimedObservation]:
+    """Yield the observations, then the status of Cluster Autoscaler. The right to read it is optional."""
+    at = 0
+    for moment in moments:
+        at = moment.at
+        yield moment
+    try:
+        page = _first_page_if_allowed(client, AUTOSCALER_STATUSES)
+    except RequestRefused as error:
+        tally.notes.append(f"the status of Cluster Autoscaler could not be read: {error}")
+        return
+    for listed in list_all_objects(client, AUTOSCALER_STATUSES, page) if page else ():
+        if tally.count_and_check_needed("", listed.seen.kind, listed.name):
+            yield TimedObservation(max(at, listed.at), listed.seen, f"configmaps {listed.name}")
 
 
 def _list_all_as_observations(

@@ -21,6 +21,7 @@ from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_with
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
+from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, with_parsed_status
 from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
 from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
@@ -70,7 +71,7 @@ def write_dump(
                 texts.pop(name, None)
                 continue
             try:
-                if (part := trim_for_dump(moment.seen, readers)) is not None:
+                if (part := trim_for_dump(moment.seen, readers, at)) is not None:
                     texts[name] = msgspec.json.encode(part)
             except PARSE_ERRORS as error:
                 lacks.append(f"{name} could not be read: {error}")
@@ -103,14 +104,18 @@ _EXTRA_JOB_FIELDS: Final = fields(status=fields("completionTime"))
 """Read of a Job, but not logged: `plan` needs to know when it ended."""
 
 
-def trim_for_dump(seen: Observation, readers: ReadersByKind = READER_OF) -> dict[str, Any] | None:
+def trim_for_dump(
+    seen: Observation, readers: ReadersByKind = READER_OF, at: int = 0
+) -> dict[str, Any] | None:
     """Return an object's manifest with only the fields that ganger reads; None for an irrelevant Event.
 
-    Raises one of PARSE_ERRORS if the object is malformed.
+    `at` is the time of the dump. Raises one of PARSE_ERRORS if the object is malformed.
     """
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
     declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
+    if declared is AUTOSCALER_STATUS:
+        text = with_parsed_status(text, at)
     body, read_fields = decode_exactly(text), _field_tree_to_dump(*name, declared)
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_worth_storing(event):

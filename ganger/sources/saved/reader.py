@@ -19,6 +19,11 @@ from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.domain.workloads.read_kinds.autoscaler_status import (
+    AUTOSCALER_STATUS,
+    STATUS_NAME,
+    STATUS_NAMESPACE,
+)
 from ganger.sources.saved.containers import (
     TAR_BLOCK_BYTES,
     Member,
@@ -282,6 +287,7 @@ def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
         or bool(type_meta_from_path(path))
         or len(content) > MAX_FILE_BYTES
         or bool(_NAMES_A_KIND.search(content))
+        or content.find(STATUS_NAME.encode()) >= 0
         or bool(
             asked and re.search(_KIND_IS + re.escape(normalize_kind(asked).encode()), content, re.IGNORECASE)
         )
@@ -311,6 +317,8 @@ def type_meta_from_path(path: str) -> dict[str, Any]:
     """Infer `apiVersion` and `kind` from a path in a support bundle, whose objects may lack them."""
     found = _RESOURCE.search(path)
     kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
+    if path.endswith(f"cluster-resources/configmaps/{STATUS_NAMESPACE}.json"):
+        kind = AUTOSCALER_STATUS.kind
     return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
 
 

@@ -26,8 +26,8 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.workloads.controllers.scale_up import autoscaler_of
 from ganger.domain.workloads.jobs.job_view import root_group_of
-from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -137,7 +137,7 @@ class _RemedyTests:
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
-        is_at_zero = not self._case.state.node_records and self._case.state.read_objects.get(NODE_POOL.name)
+        is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         if is_at_zero or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings):
             findings = list(map(_without_added_nodes, findings))
         blame = Blame()

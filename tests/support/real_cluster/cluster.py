@@ -112,7 +112,7 @@ class RealCluster:
             server.post(path, *deployed(kind, SCHEDULER).values())
         token = self._request("POST", f"{_DEPLOYED['ServiceAccount']}/ganger-scheduler/token", _FOR_A_DAY)
         user = {"token": token["status"]["token"]}
-        self._kubeconfig = write_kubeconfig(folder, server.url, cluster=server.cluster, user=user)
+        self.kubeconfig = write_kubeconfig(folder, server.url, cluster=server.cluster, user=user)
         self._reached_as = {"cluster": server.cluster, "user": user}
         as_scheduler = {"Authorization": f"Bearer {user['token']}"}
         wait_until(lambda: self.client.get(_PATHS["Node"], headers=as_scheduler).is_success, "roles hold")
@@ -122,7 +122,7 @@ class RealCluster:
         self, store: str, *options: str, through: Sequence[str] = ()
     ) -> Iterator[subprocess.Popen[bytes]]:
         """`ganger schedule`, with the token of its service account. It is killed at the end."""
-        command = [GANGER, "--store", store, "schedule", "--kubeconfig", self._kubeconfig, *options]
+        command = [GANGER, "--store", store, "schedule", "--kubeconfig", self.kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
             starting = Forked if self._forked and not through else subprocess.Popen
             process = starting([*through, *command], stdout=log, stderr=log)
@@ -135,14 +135,14 @@ class RealCluster:
     @contextmanager
     def behind_a_gateway(self) -> Iterator[Gateway]:
         """A `ganger` that is started meanwhile reaches the server through a proxy."""
-        direct, folder = self._kubeconfig, self.folder / "gateway"
+        direct, folder = self.kubeconfig, self.folder / "gateway"
         folder.mkdir(exist_ok=True)
         with gateway(self.folder, self.client.base_url.port or 443) as proxy:
-            self._kubeconfig = write_kubeconfig(folder, proxy.url, **self._reached_as)
+            self.kubeconfig = write_kubeconfig(folder, proxy.url, **self._reached_as)
             try:
                 yield proxy
             finally:
-                self._kubeconfig = direct
+                self.kubeconfig = direct
 
     def notes(self) -> str:
         """All that `ganger schedule` has printed."""

@@ -1,0 +1,129 @@
+"""The status of Cluster Autoscaler, from files and from a real API server."""
+
+import json
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from ganger.testing.manifests import node, pod
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.objects.autoscaler_status import config_map, status_text
+from support.real_cluster.cluster import node_of, shared_cluster
+
+NOW = datetime(2026, 5, 4, 12, tzinfo=UTC)
+MAY_ADD = "Cluster Autoscaler may add nodes"
+CONFIG_MAPS = "/api/v1/namespaces/kube-system/configmaps"
+
+
+def _save(*objects):
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}
+    namespace["metadata"]["creationTimestamp"] = "2026-05-04T12:00:00Z"
+    Path("cluster.json").write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": [namespace, *objects]})
+    )
+    return "cluster.json"
+
+
+def _whatif(ganger, *source):
+    Path("train.json").write_text(json.dumps(pod("train", gpu=8)))
+    answer = ganger("whatif", "-f", "train.json", *source)
+    return " ".join((answer.out + answer.err).split())
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param(status_text(NOW), id="running"),
+        pytest.param("autoscalerStatus: Initializing", id="initializing"),
+        pytest.param(
+            "Cluster-autoscaler status at 2026-05-04 05:00:00.1 -0700 PDT:\nInitializing", id="plain text"
+        ),
+        pytest.param("nodeGroups: [7, {name: [a]}]", id="other types"),
+        pytest.param("\0{[", id="no YAML"),
+        pytest.param("", id="empty"),
+    ],
+)
+def test_any_status_reveals_the_autoscaler(ganger, text):
+    assert MAY_ADD in _whatif(ganger, "--from", _save(node("system"), config_map(text)))
+
+
+def test_a_cluster_without_nodes_may_get_some(ganger):
+    assert MAY_ADD in _whatif(ganger, "--from", _save(config_map(status_text(NOW))))
+
+
+def test_a_stale_status_promises_no_node(ganger):
+    stale = config_map(status_text(NOW - timedelta(hours=1)))
+    answer = _whatif(ganger, "--from", _save(node("system"), stale))
+    assert "has not written its status since 2026-05-04T11:00:00Z" in answer
+    assert MAY_ADD not in answer
+
+
+def test_a_support_bundle_has_the_status(ganger):
+    folder = Path("bundle/cluster-resources/configmaps")
+    folder.mkdir(parents=True)
+    Path(_save(node("system"))).rename("bundle/cluster.json")
+    status = config_map(status_text(NOW))
+    del status["kind"], status["apiVersion"]
+    (folder / "kube-system.json").write_text(json.dumps([status]))
+    assert MAY_ADD in _whatif(ganger, "--from", "bundle")
+
+
+def test_a_log_has_no_other_config_map_and_a_redacted_log_has_only_the_error_code(ganger):
+    others = config_map("zzother", name="zzother"), config_map("zzother", namespace="zzother")
+    ganger("log", "import", _save(node("system"), config_map(status_text(NOW, has_failed=True)), *others))
+    whole = ganger("log", "export").out
+    assert "zzacme" in whole
+    assert "zzother" not in whole
+    redacted = ganger("log", "export", "--redact").out
+    assert "QUOTA_EXCEEDED" in redacted
+    assert "errorMessage" not in redacted
+    assert '"key":"kube-system/cluster-autoscaler-status"' in redacted
+
+
+@needs_assets
+@pytest.mark.slow
+def test_the_shipped_role_reads_only_the_status_and_can_omit_it(ganger, tmp_path):
+    def write_status(**group):
+        manifest = config_map(status_text(datetime.now(UTC), **group))
+        cluster.client.put(f"{CONFIG_MAPS}/cluster-autoscaler-status", json=manifest).raise_for_status()
+
+    def logged():
+        return [
+            line for line in ganger("--store", store, "log", "export").out.splitlines() if "ConfigMap" in line
+        ]
+
+    def bind_pod(name):
+        cluster.create(pod(name, schedulerName="ganger"))
+        cluster.wait_for(lambda pods: node_of(pods[name]), f"{name} is bound")
+
+    store = f"sqlite:///{tmp_path}/scheduler.db"
+    with shared_cluster(tmp_path) as cluster:
+        live = "--kubeconfig", str(cluster.kubeconfig)
+        for each in (config_map(status_text(datetime.now(UTC))), config_map("zzother", name="zzother")):
+            cluster.client.post(CONFIG_MAPS, json=each).raise_for_status()
+        assert MAY_ADD in _whatif(ganger, *live)
+        ganger("dump", "-o", "dump.json", *live)
+        assert MAY_ADD in _whatif(ganger, "--from", "dump.json")
+        assert not any(word in Path("dump.json").read_text() for word in ("zzother", "lastProbeTime"))
+
+        cluster.create(node("system"))
+        with cluster.ganger(store) as scheduler:
+            bind_pod("first")
+            write_status()
+            bind_pod("after-heartbeat")
+            write_status(has_failed=True)
+            wait_until(lambda: "QUOTA_EXCEEDED" in logged()[-1], "the error is logged")
+            assert len(logged()) == 2
+            scheduler.terminate()
+            assert scheduler.wait() == 0
+
+        path = "/apis/rbac.authorization.k8s.io/v1/clusterroles/ganger-recorder"
+        role = cluster.client.get(path).json()
+        assert role["rules"].pop()["resources"] == ["configmaps"]
+        cluster.client.put(path, json=role).raise_for_status()
+        wait_until(lambda: "Autoscaler" not in _whatif(ganger, *live), "the right is gone")
+        with cluster.ganger(store):
+            bind_pod("without-right")
+            assert "ObjectGone" in logged()[-1]
+        assert "configmap" not in (cluster.notes() + _whatif(ganger, *live)).lower()
