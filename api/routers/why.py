@@ -37,7 +37,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRout
 Level = Annotated[
     int,
     Query(
-        description="0: verdict and summary; 1: also quorum, reasons and the tree; 2: also nodes, topology "
+        description="0: verdict and summary; 1: also members, reasons and the tree; 2: also nodes, topology "
         "domains and preemption; 3: also every node with its scores"
     ),
 ]

@@ -184,9 +184,9 @@ class GroupFinding(Fact, frozen=True, kw_only=True):
     refused_with: str | None = None
     """The subject of the ancestor whose refusal or error this group shares, if any."""
     remaining: int = 0
-    """How many members were not yet tried at the last quorum check."""
+    """How many members were not yet tried when the minimum was last checked."""
     scheduled: int = 0
-    """How many members ran or fitted at the last quorum check."""
+    """How many members ran or fitted when the minimum was last checked."""
     status: str
     """`Success`, `Unschedulable` or `Error`."""
     text: str = ""

@@ -1,4 +1,6 @@
-"""The quorum check: whether a gang can have its minCount.
+"""Checks during an attempt whether minCount members of a gang can still get nodes.
+
+Whether enough members exist is checked before the attempt, in `domain/state/gating.py`.
 
 Source: kube-scheduler 1.37, GangScheduling; KEP-4671.
 """
