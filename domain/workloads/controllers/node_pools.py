@@ -18,6 +18,7 @@ from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.taints import Taint, format_taint, is_taint_tolerated, parse_taint
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.state import State
+from ganger.domain.volumes.topology import REGION, ZONE
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -29,7 +30,22 @@ ANY_NUMBER: Final = 10**9
 POOL_LABEL: Final = "karpenter.sh/nodepool"
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _HOSTNAME: Final = "kubernetes.io/hostname"
-_CLOUD_LABELS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|amazonaws\.com|azure\.com)/")
+_LABEL_ALIASES: Final = {
+    "beta.kubernetes.io/arch": "kubernetes.io/arch",
+    "beta.kubernetes.io/instance-type": _INSTANCE_TYPE,
+    "beta.kubernetes.io/os": "kubernetes.io/os",
+    "failure-domain.beta.kubernetes.io/region": REGION,
+    "failure-domain.beta.kubernetes.io/zone": ZONE,
+    "topology.disk.csi.azure.com/zone": ZONE,
+    "topology.ebs.csi.aws.com/zone": ZONE,
+    "topology.gke.io/zone": ZONE,
+}
+"""The NormalizedLabels of Karpenter, and of its providers for AWS, Azure and GCP."""
+_CLOUD_LABELS: Final = re.compile(
+    r"karpenter\.|kubernetes\.azure\.com/|eks\.amazonaws\.com/(?!nodegroup|capacityType)"
+    r"|(?:kubernetes\.io/(?:arch|hostname|os)|node\.kubernetes\.io/(?:instance-type|windows-build)"
+    r"|topology\.kubernetes\.io/(?:region|zone)|topology\.k8s\.aws/zone-id)$"
+)
 """The labels that a new node can get from its cloud, although its NodePool does not name them."""
 
 
@@ -148,6 +164,7 @@ class NodePool(NamedTuple):
 
     def label_values(self, key: str) -> frozenset[str] | None:
         """Return the values that its new nodes can have for a label; None if these are not known."""
+        key = _LABEL_ALIASES.get(key, key)
         same = [each for each in self.requirements if each.key == key]
         if stated := [frozenset(each.values) for each in same if each.operator == "In"]:
             return frozenset.intersection(*stated)
@@ -199,7 +216,8 @@ def _read_node_pool(
     stated = parse_term(
         {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
     )
-    requirements = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
+    written = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
+    requirements = tuple(map(_resolve_label_alias, written))
     own = (node for node in nodes if nodes[node].labels.get(POOL_LABEL) == name)
     return NodePool(
         name,
@@ -265,7 +283,12 @@ def may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None
     return any(all(_may_meet(each, of_pool) for each in (*selector, *term)) for term in terms)
 
 
+def _resolve_label_alias(required: Requirement) -> Requirement:
+    return Requirement(_LABEL_ALIASES.get(required.key, required.key), required.operator, required.values)
+
+
 def _may_meet(required: Requirement, of_pool: Collection[Requirement] | None) -> bool:
+    required = _resolve_label_alias(required)
     if required.key == _HOSTNAME:
         return required.operator != "In"
     same = (required, *(each for each in of_pool or () if each.key == required.key))
