@@ -7,7 +7,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import ObjectGone, Payload
+from ganger.domain.log.events import ObjectGone, Payload, PersistentVolumeClaimDeleted
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
@@ -54,8 +54,12 @@ def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
 
 
 def _deletion_events(case: Case) -> Iterator[Payload]:
-    """Yield the events that delete a job and its Kueue Workload, which releases its quota."""
+    """Yield the events that delete a job, the claims that it owns, and its Kueue Workload."""
     yield from job_deletion_events(case.state, case.job)
+    owners = {part.uid for part in case.job.parts if part.uid}
+    for key, claim in sorted(case.state.volumes.claims.items()):
+        if claim.owner_uid in owners:
+            yield PersistentVolumeClaimDeleted(key=key, uid=claim.uid)
     if (workload := stored_workload_manifest(case)) is not None:
         metadata = workload["metadata"]
         key = f"{case.ref.namespace}/{metadata['name']}"

@@ -147,7 +147,7 @@ def _admit_pod(
     findings = created.findings
     if created.blocked is None:
         planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
-            pod["metadata"], {}, None
+            pod["metadata"], pod["spec"], None
         )
         claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
         fork.cluster.append([*claims, *created.events], actor=USER)  # the next Pod finds their quota used

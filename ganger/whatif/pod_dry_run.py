@@ -95,6 +95,9 @@ def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -
     So the policies and webhooks that come later still see it. Kueue's webhook reads the Pod's owner.
     """
     left_out: Manifest = {}
+    owners = [
+        Ref(each["kind"], case.ref.namespace, each["name"]) for each in pod["metadata"]["ownerReferences"]
+    ]
     while isinstance(answer := server.send(pod), ServerRefusal):
         refusal = _parse_refusal(answer, case.now)
         fields = (
@@ -103,7 +106,10 @@ def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -
         if any(name in pod["spec"] for name in fields):
             left_out |= {name: pod["spec"].get(name) for name in fields}
             pod["spec"] = {name: value for name, value in pod["spec"].items() if name not in fields}
-        elif not (_lacks_object(answer.message, [case.ref]) and pod["metadata"].pop("ownerReferences", None)):
+        elif not (
+            _lacks_object(answer.message, [case.ref, *owners])
+            and pod["metadata"].pop("ownerReferences", None)
+        ):
             return answer
     return {
         **answer,
@@ -113,11 +119,13 @@ def _send_without_absent_objects(server: PodDryRun, case: Case, pod: Manifest) -
 
 def _first_pod(case: Case, role: PodRole) -> Manifest:
     top = case.job.parts[0]
-    metadata = {
-        "namespace": case.ref.namespace,
-        "ownerReferences": [owner_reference(top.manifest or {}, top.uid)],
-    }
-    maker = PodMaker(case.ref.name[:200], metadata, taken=case.state.pods)
+    owner = owner_reference(top.manifest or {}, top.uid)
+    if role.owner is not None:
+        name = role.naming.owner_name(0) if role.naming else case.ref.name
+        owner |= {"apiVersion": role.owner.api_version, "kind": role.owner.name, "name": name}
+    metadata = {"namespace": case.ref.namespace, "ownerReferences": [owner]}
+    taken = (case.original or case).state.pods  # the server still has the Pods that the change replaces
+    maker = PodMaker(case.ref.name[:200], metadata, taken=taken)
     return next(maker.make_pods_for_role(role._replace(domains=None), role.template or {}))
 
 
@@ -137,6 +145,9 @@ def _template_from(returned: Manifest, role: PodRole) -> Manifest:
     own, gates = (role.template or {})["spec"].get("schedulingGates") or (), spec.pop("schedulingGates", ())
     if gates := [each for each in gates if each in own or not each["name"].startswith(_KUEUE)]:
         spec["schedulingGates"] = gates
+    if kept := role.kept_volumes:
+        spec["volumes"] = [each for each in spec.get("volumes", ()) if each["name"] not in kept]
+        spec["volumes"] += (each for each in (role.template or {})["spec"]["volumes"] if each["name"] in kept)
     _remove_merged_label_keys([spec.get("affinity"), spec.get("topologySpreadConstraints")])
     return {"metadata": metadata, "spec": spec}
 

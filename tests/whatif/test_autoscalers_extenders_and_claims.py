@@ -20,6 +20,8 @@ from support.objects.submitted_jobs import (
 )
 
 POOL, TYPE, MEMORY = "karpenter.sh/nodepool", "node.kubernetes.io/instance-type", "nvidia.com/gpumem"
+ZONE, EBS_ZONE = "topology.kubernetes.io/zone", "topology.ebs.csi.aws.com/zone"
+FEATURE = {"feature.node.kubernetes.io/pci-10de.present": "true"}
 TAINT = {"key": "team", "effect": "NoSchedule"}
 
 
@@ -67,6 +69,10 @@ def running(name, spec=None):
         ),
         pytest.param(pool(), job(1, 1, nodeSelector={"a": "b"}), False, id="a label of no pool"),
         pytest.param(pool(), job(1, 1, nodeSelector={TYPE: "other"}), None, id="a label of the cloud"),
+        pytest.param(pool(labels={ZONE: "a"}), job(1, 1, nodeSelector={EBS_ZONE: "a"}), None, id="an alias"),
+        pytest.param(pool(labels={EBS_ZONE: "a"}), job(1, 1, nodeSelector={ZONE: "b"}), False, id="no zone"),
+        pytest.param(pool(), job(1, 1, nodeSelector=FEATURE), False, id="an undeclared feature"),
+        pytest.param(pool(labels=FEATURE), job(1, 1, nodeSelector=FEATURE), None, id="a declared feature"),
         pytest.param(pool(), job(2, 8, nodeSelector={"kubernetes.io/hostname": "n0"}), False, id="one node"),
         pytest.param(pool(), lone_pod("a", 16), None, id="a single Pod"),
         pytest.param(pool(), job(4, 8, schedulerName="volcano"), False, id="a Queue has its own limit"),
@@ -186,3 +192,27 @@ def test_stateful_set_reuses_existing_pvcs_without_needing_more_quota(submit):
     left = (thing("v1", "PersistentVolumeClaim", f"data-a-{index}", claim_of("5Gi")) for index in range(2))
     objects = with_storage(quota("requests.storage", "10Gi", "10Gi"), *left)
     assert verdict(submit(objects, stateful_set())) == (True, None)
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(("name", "starts"), [("data-a-0-1", False), ("data-a-0", False), ("data-a-1", True)])
+def test_leader_worker_set_uses_the_existing_claims_of_its_pods(submit, name, starts):
+    spec = stateful_set()["spec"]
+    group = {
+        "size": 2,
+        "workerTemplate": spec["template"],
+        "volumeClaimTemplates": spec["volumeClaimTemplates"],
+    }
+    manifest = thing("leaderworkerset.x-k8s.io/v1", "LeaderWorkerSet", "a", {"leaderWorkerTemplate": group})
+    unbound = thing("v1", "PersistentVolumeClaim", name, claim_of("5Gi") | {"storageClassName": ""})
+    (found,) = submit(with_storage(unbound), manifest)
+    assert found.starts is starts
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(("length", "starts"), [(55, False), (54, None), (53, None), (52, True)])
+def test_name_of_stateful_set_must_leave_room_for_a_hash(submit, length, starts):
+    manifest = stateful_set()
+    manifest["metadata"]["name"] = "a" * length
+    (found,) = submit(with_storage(), manifest)
+    assert found.starts is starts

@@ -25,6 +25,7 @@ from ganger.domain.volumes.facts import VolumeRequest, parse_volume_claim
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.pods_of_jobs import PodMaker
 from ganger.domain.workloads.read_kinds.objects import manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.domain.workloads.trimming.declaration import ReadKind
@@ -49,8 +50,10 @@ def claims_for_missing_pods(
     for volume in pods.spec.get("volumes") or ():
         if (spec := ((volume.get("ephemeral") or {}).get("volumeClaimTemplate") or {}).get("spec")) is None:
             continue
-        stem = f"{job.ref.namespace}/{volume.get('name')}-{job.ref.name}-"
-        left = max(sum(key.startswith(stem) for key in state.volumes.claims) - len(job.pods), 0)
+        left = 0
+        if volume.get("name") in pods.role.kept_volumes:
+            names = PodMaker(job.ref.name, {}, job.pods).kept_claim_names(pods.role, volume["name"])
+            left = sum(f"{job.ref.namespace}/{name}" in state.volumes.claims for name in names)
         given = {name: value for name, value in spec.items() if value is not None}
         request = parse_volume_claim("", {"spec": {"storageClassName": default_class, **given}}).request
         if pods.role.number > left:

@@ -5,9 +5,11 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import ManifestSection
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.reader import STATEFUL_SET_OWNER, JobFacts, JobPart, JobReader, PodRole
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
+_LONGEST_LABEL: Final = 63
+_LONGEST_SET_NAME: Final = 52
 
 
 class AdditionDoubt(NamedTuple):
@@ -35,6 +37,38 @@ def doubts_about_additions(
             if rule != "podAffinity" or not any(key in dict(pod.labels) for pod in state.pods.values()):
                 clause = f"the {rule} of {pods} selects the label {key}, which its controller may add"
                 yield AdditionDoubt(clause, may_help)
+
+
+class LongSetName(NamedTuple):
+    """A StatefulSet's name that has `excess` characters too many for a label of its Pods."""
+
+    excess: int
+    is_certain: bool
+
+    @property
+    def clause(self) -> str:
+        verb = "is" if self.is_certain else "is probably"
+        return (
+            f"a StatefulSet's name of {_LONGEST_SET_NAME + self.excess} characters {verb} too long: with a "
+            f"hash, it is the Pods' label controller-revision-hash, which allows {_LONGEST_LABEL} characters"
+        )
+
+
+def find_long_set_name(parts: Sequence[JobPart], role: PodRole) -> LongSetName | None:
+    """Return by how much the name of a role's StatefulSet is too long; None if it is short enough.
+
+    The hash has a character for each digit of a 32-bit number (Kubernetes, HashControllerRevision). So 53
+    characters fit with 23% of the templates, 54 with 2%, and 55 with almost none.
+    """
+    if role.owner != STATEFUL_SET_OWNER or role.naming is None or not role.number:
+        return None
+    name = role.naming.owner_name(role.number - 1)
+    if (excess := len(name) - _LONGEST_SET_NAME) <= 0:
+        return None
+    for part in parts:
+        if part.ref.name == name and part.facts and part.facts.revision:
+            return LongSetName(excess, True) if len(part.facts.revision) > _LONGEST_LABEL else None
+    return LongSetName(excess, is_certain=excess > 2)
 
 
 def _selected_keys(spec: ManifestSection) -> Iterator[tuple[str, str, bool]]:

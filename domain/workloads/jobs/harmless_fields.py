@@ -139,7 +139,7 @@ SPECS: Final[Mapping[str, Fields]] = {
     "ReplicaSet.apps": fields("minReadySeconds selector"),
     "Deployment.apps": fields(f"{_REPLICA_SET} progressDeadlineSeconds"),
     "StatefulSet.apps": fields(
-        f"{_REPLICA_SET} ordinals persistentVolumeClaimRetentionPolicy serviceName updateStrategy",
+        f"{_REPLICA_SET} persistentVolumeClaimRetentionPolicy serviceName updateStrategy",
         volumeClaimTemplates=_CLAIM,
     ),
     "JobSet.jobset.x-k8s.io": _JOB_SET,

@@ -82,7 +82,8 @@ def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
         prefix = (
             f"{manifest_name(manifest)}-{role.name.lower()}" if len(roles) > 1 else manifest_name(manifest)
         )
-        for index, pod in enumerate(maker.make_pods_for_role(role, role.template or {})):
+        with_ephemeral_volumes = role._replace(kept_volumes=())  # no controller would create other claims
+        for index, pod in enumerate(maker.make_pods_for_role(with_ephemeral_volumes, role.template or {})):
             pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
             pods.append(deepcopy(pod))
     return pods
@@ -117,8 +118,13 @@ class PodMaker:
                 "apiVersion": "v1",
                 "kind": "Pod",
                 "metadata": {**metadata, **self._metadata, **named},
-                "spec": spec,
+                "spec": _with_kept_claims(spec, role.kept_volumes, name),
             }
+
+    def kept_claim_names(self, role: PodRole, volume: str) -> list[str]:
+        """Return the names of the claims that the Pods of `role` use for one of its `kept_volumes`."""
+        pods = islice(self._missing_names_and_labels(role), role.number)
+        return [f"{volume}-{name}" for name, _ in pods]
 
     def _missing_names_and_labels(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
         """Yield an endless series of names and index labels for a role's Pods, skipping existing Pods."""
@@ -130,15 +136,15 @@ class PodMaker:
             for labels in present
             if labels.items() >= set(role.marks)
         )
+        with_claims = {pod.name for pod in self._present if is_active(pod)} if role.kept_volumes else ()
         for number in count():
-            unit, index = divmod(number, naming.size) if naming.size else (0, number)
             name, *values = (
-                pattern.replace("{unit}", str(unit)).replace("{index}", str(naming.first + index))
+                naming.fill_pattern(pattern, number)
                 for pattern in (naming.name, *(value for _, value in naming.labels))
             )
             if filled[tuple(values)]:
                 filled[tuple(values)] -= 1
-            else:
+            elif name not in with_claims:
                 yield name, {key: value for (key, _), value in zip(naming.labels, values, strict=True)}
 
     def _take_unused_name(self, wanted: str) -> str:
@@ -150,6 +156,15 @@ class PodMaker:
         )
         self._names.add(name)
         return name
+
+
+def _with_kept_claims(spec: Mapping[str, Any], kept: Sequence[str], pod: str) -> Mapping[str, Any]:
+    """Let the `kept` volumes name their claims. Source: the StatefulSet controller, updateStorage."""
+    if not kept:
+        return spec
+    claimed = [{"name": name, "persistentVolumeClaim": {"claimName": f"{name}-{pod}"}} for name in kept]
+    others = [each for each in spec.get("volumes") or () if each.get("name") not in kept]
+    return {**spec, "volumes": claimed + others}
 
 
 def filter_simulated_pods(pods: Iterable[Pod]) -> list[Pod]:

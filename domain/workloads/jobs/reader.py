@@ -50,6 +50,26 @@ class PodNaming(NamedTuple):
     size: int = 0
     first: int = 0
 
+    def fill_pattern(self, pattern: str, number: int) -> str:
+        """Return the value of a pattern for one Pod of the role. The first Pod has the number 0."""
+        unit, index = divmod(number, self.size) if self.size else (0, number)
+        return pattern.replace("{unit}", str(unit)).replace("{index}", str(self.first + index))
+
+    def owner_name(self, number: int) -> str:
+        """Return the name of the Job or StatefulSet of the Pod with this number."""
+        return self.fill_pattern(self.name, number).rpartition("-")[0]
+
+
+class OwnerKind(NamedTuple):
+    """The kind of the object that directly owns a Pod."""
+
+    api_version: str
+    name: str
+
+
+JOB_OWNER: Final = OwnerKind("batch/v1", "Job")
+STATEFUL_SET_OWNER: Final = OwnerKind("apps/v1", "StatefulSet")
+
 
 class PodRole(NamedTuple):
     """A set of a job's Pods that share one PodTemplateSpec, such as its workers.
@@ -57,6 +77,8 @@ class PodRole(NamedTuple):
     `path` leads to the template in the object of the job, and is empty if its controller composes it.
     `marks` are the labels that distinguish its Pods from those of other roles. The template has them, too.
     Without `naming`, its Pods are called `JOB-ROLE-INDEX`, or `JOB-INDEX` for the role `main`.
+    Without `owner`, the job itself owns them. `kept_volumes` come from volumeClaimTemplates: the template
+    has them as ephemeral volumes, but each Pod names the claim `VOLUME-POD`, which outlives it.
     """
 
     name: str
@@ -66,6 +88,8 @@ class PodRole(NamedTuple):
     marks: tuple[tuple[str, str], ...] = ()
     domains: ExclusivePlacement | None = None
     naming: PodNaming | None = None
+    owner: OwnerKind | None = None
+    kept_volumes: tuple[str, ...] = ()
 
 
 class CreationOrder(NamedTuple):

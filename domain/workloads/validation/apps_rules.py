@@ -38,6 +38,11 @@ def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:
     yield from enum_faults(
         "spec.podManagementPolicy", spec.pod_management_policy, ("OrderedReady", "Parallel")
     )
+    names_in_pods = {"spec.serviceName": spec.service_name} if spec.service_name else {}
+    for index, claim in enumerate(spec.volume_claim_templates or ()):
+        names_in_pods[f"spec.volumeClaimTemplates[{index}].metadata.name"] = claim.meta.name or ""
+    for path, value in names_in_pods.items():
+        yield from (faults.invalid(path, value, text) for text in names.dns_label_errors(value))
     if not names.subdomain_errors(name):
         yield from (faults.invalid("metadata.name", name, text) for text in names.dns_label_errors(name))
 

@@ -21,7 +21,7 @@ from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
-from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.reader import STATEFUL_SET_OWNER, PodRole
 from ganger.domain.workloads.read_kinds.events import stored_events
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import require_attempt_payload
@@ -148,7 +148,10 @@ def _templates_equality_key(case: Case) -> Hashable:
     assert top.facts is not None
 
     def without_job_name(role: PodRole) -> PodRole:
-        role = role._replace(naming=role.naming and role.naming._replace(name=""))
+        if (
+            role.naming and role.owner != STATEFUL_SET_OWNER
+        ):  # there, names choose claims, and can be too long
+            role = role._replace(naming=role.naming._replace(name=""))
         if role.template is None:
             return role
         metadata = role.template.get("metadata") or {}

@@ -26,7 +26,11 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.template_defaults import template_as_created
-from ganger.domain.workloads.jobs.controller_additions import doubts_about_additions
+from ganger.domain.workloads.jobs.controller_additions import (
+    AdditionDoubt,
+    doubts_about_additions,
+    find_long_set_name,
+)
 from ganger.domain.workloads.jobs.job_pod_group import JobGangObjects, build_job_gang
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import (
@@ -237,6 +241,8 @@ class _JobPlanner:
         if reason or top is None or top.reader is None or top.facts is None:
             return sets, reason
         doubts = list(doubts_about_additions(self._state, top.reader, top.facts, roles))
+        long_names = (find_long_set_name(self._job.parts, role) for role in roles)
+        doubts += (AdditionDoubt(each.clause) for each in long_names if each and not each.is_certain)
         self._left_out |= dict.fromkeys(
             (*(top.facts.unchecked if sets else ()), *(one.clause for one in doubts))
         )
@@ -439,8 +445,6 @@ class _JobPlanner:
         for role, pods in sets:
             spec = _with_scheduling_group(pod_with_defaults(pods).ensured_spec.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
-            for volume, why in claims.left_out.items():
-                self._left_out[f"its volume {volume} {why}"] = None
             labels = {**by_uid, **pods["labels"], MADE_FOR_ROLE: role.name.lower()}
             metadata = {"labels": labels} | (
                 {"annotations": pods["annotations"]} if pods["annotations"] else {}
@@ -450,6 +454,8 @@ class _JobPlanner:
                 yield from claims.events_for_pod(
                     pod["metadata"] | {"uid": self._trial.new_uid()}, pod["spec"], group
                 )
+            for volume, why in claims.left_out.items():
+                self._left_out[f"its volume {volume} {why}"] = None
 
 
 def gang_declared_by_job(top: JobPart) -> JobGangObjects | None:

@@ -31,12 +31,14 @@ def count_claims_per_pod(spec: Mapping[str, Any]) -> int:
 class PlannedClaims:
     """The volume and device claims that controllers would create for each Pod of a valid spec.
 
-    `left_out` maps each ephemeral volume that cannot be simulated to the reason.
+    `left_out` maps each volume that could not be simulated for a Pod to the reason.
     """
 
     def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:
         state, objects = trial.state, trial.new_batch()
         self.left_out: dict[str, str] = {}
+        self._existing = state.volumes.claims
+        self._unplannable: dict[str, str] = {}
         self._volumes: dict[str, Mapping[str, Any]] = {}
         self._devices: dict[str, Mapping[str, Any]] = {}
         for volume in spec.get("volumes") or ():
@@ -54,9 +56,9 @@ class PlannedClaims:
             spec = {**spec, "storageClassName": default_storage_class_name(objects) or ""}
         storage_class = state.volumes.classes.get(spec["storageClassName"])
         if storage_class is None:
-            self.left_out[name] = "has no known StorageClass"
+            self._unplannable[name] = "has no known StorageClass"
         elif not storage_class.waits_for_consumer:
-            self.left_out[name] = "is bound before a node is chosen"
+            self._unplannable[name] = "is bound before a node is chosen"
         else:
             self._volumes[name] = spec
 
@@ -66,18 +68,31 @@ class PlannedClaims:
         """The events that add the claims of one Pod, and then the Pod."""
         pod, uid = metadata["name"], metadata["uid"]
         owner = {"apiVersion": POD.api_version, "kind": POD.name, "name": pod, "uid": uid, "controller": True}
-        shared = {"namespace": metadata["namespace"], "ownerReferences": [owner]}
-        key = f"{metadata['namespace']}/{pod}"
-        for added, kind, specs in (
-            (PersistentVolumeClaimAdded, PERSISTENT_VOLUME_CLAIM, self._volumes),
-            (ResourceClaimAdded, RESOURCE_CLAIM, self._devices),
-        ):
-            for name, asked in specs.items():
+        namespace = metadata["namespace"]
+        owned = {"namespace": namespace, "ownerReferences": [owner]}
+        volumes = []
+        for volume in spec.get("volumes") or ():
+            name = volume.get("name", "")
+            kept = (volume.get("persistentVolumeClaim") or {}).get("claimName")
+            is_new = not kept or f"{namespace}/{kept}" not in self._existing
+            if is_new and name in self._unplannable:
+                self.left_out[name] = self._unplannable[name]
+                continue
+            volumes.append(volume)
+            if is_new and name in self._volumes:
+                named = {"namespace": namespace, "name": kept} if kept else {**owned, "name": f"{pod}-{name}"}
                 claim = _build_manifest(
-                    kind, {**shared, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked
+                    PERSISTENT_VOLUME_CLAIM, {**named, "uid": f"{uid}-{name}"}, self._volumes[name]
                 )
-                yield added(key=f"{key}-{name}", object=Raw(canonical_json(claim)))
-        volumes = [each for each in spec.get("volumes") or () if each.get("name", "") not in self.left_out]
+                yield PersistentVolumeClaimAdded(
+                    key=f"{namespace}/{named['name']}", object=Raw(canonical_json(claim))
+                )
+        key = f"{namespace}/{pod}"
+        for name, asked in self._devices.items():
+            claim = _build_manifest(
+                RESOURCE_CLAIM, {**owned, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked
+            )
+            yield ResourceClaimAdded(key=f"{key}-{name}", object=Raw(canonical_json(claim)))
         made = [{"name": name, "resourceClaimName": f"{pod}-{name}"} for name in self._devices]
         body = _build_manifest(POD, metadata, {**spec, "volumes": volumes})
         body["status"] = {"resourceClaimStatuses": made}

@@ -13,7 +13,7 @@ import msgspec
 
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OwnerKind, PodRole
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, declare_generic_job_kind
 from ganger.domain.workloads.jobs.unchecked_fields import (
     UNCHECKED,
@@ -105,7 +105,9 @@ class AppWrapperReader(GeneralReader):
                 unchecked += (f"the job in its {place} is suspended",)
             if "scheduling" in ManifestSection(job).at("spec").fields:
                 unchecked += (f"the gang of the job in its {place} was not checked",)
-            facts = facts._replace(makes={**facts.makes, kind: 1}, unchecked=unchecked)
+            owner = OwnerKind(reader.declared.kind.api_version, reader.declared.kind.name)
+            roles = tuple(role._replace(owner=role.owner or owner) for role in facts.roles)
+            facts = facts._replace(roles=roles, makes={**facts.makes, kind: 1}, unchecked=unchecked)
             return _Component(facts, reader.roles_for_quota(job, facts))
         roles = tuple(
             each.build_pod_role(

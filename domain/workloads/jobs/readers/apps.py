@@ -8,10 +8,12 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.domain.workloads.jobs.reader import (
+    STATEFUL_SET_OWNER,
     CreationOrder,
     JobChild,
     JobFacts,
     JobReader,
+    OwnerKind,
     PodNaming,
     PodRole,
     RollingUpdateLimits,
@@ -89,7 +91,9 @@ class DeploymentReader(ReplicaSetReader):
         """Parse a Deployment. It counts as suspended only if it is paused and has no replicas yet."""
         _, spec, status = name_spec_and_status(manifest)
         suspended = () if status.number("replicas", 0) else spec.path_if_true("paused")
-        return super().parse_job(manifest)._replace(suspended=suspended, rolling=_rolling_update_limits(spec))
+        facts = super().parse_job(manifest)
+        role = facts.roles[0]._replace(owner=OwnerKind("apps/v1", "ReplicaSet"))
+        return facts._replace(roles=(role,), suspended=suspended, rolling=_rolling_update_limits(spec))
 
     def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return [each for each in children if each.pods or each.part.facts is None or not each.part.facts.zero]
@@ -143,6 +147,7 @@ class StatefulSetReader(ReplicaSetReader):
             fields(
                 spec=fields(
                     "replicas podManagementPolicy",
+                    ordinals=fields("start"),
                     updateStrategy=fields(rollingUpdate=fields("partition")),
                     template=FieldContent.POD_TEMPLATE,
                     volumeClaimTemplates=CLAIM_TEMPLATES,
@@ -170,8 +175,9 @@ class StatefulSetReader(ReplicaSetReader):
         role, pod = with_claim_templates(facts.roles[0], spec), f"{name}-{{index}}"
         may_be_gang = _uses_devices(role) or (is_parallel and role == facts.roles[0])
         own = ("statefulset.kubernetes.io/pod-name", pod), ("apps.kubernetes.io/pod-index", "{index}")
+        naming = PodNaming(pod, own, first=spec.at("ordinals").number("start", 0))
         return facts._replace(
-            roles=(role._replace(naming=PodNaming(pod, own)),),
+            roles=(role._replace(naming=naming, owner=STATEFUL_SET_OWNER),),
             order=order,
             pods_need_each_other=may_be_gang,
             revision="" if is_partial else status.text("updateRevision"),
@@ -196,7 +202,7 @@ def _uses_devices(role: PodRole) -> bool:
 
 
 def with_claim_templates(role: PodRole, spec: ManifestSection) -> PodRole:
-    """Give each Pod of `role` its own claim for each of the volumeClaimTemplates, as an ephemeral volume."""
+    """Give each Pod of `role` its own claim for each of the volumeClaimTemplates."""
     claims = spec.fields.get("volumeClaimTemplates")
     if not claims or role.template is None:
         return role
@@ -211,4 +217,6 @@ def with_claim_templates(role: PodRole, spec: ManifestSection) -> PodRole:
     pod = role.template.get("spec") or {}
     volumes = [each for each in pod.get("volumes") or () if each.get("name") not in ephemeral]
     volumes += ({"name": name, "ephemeral": claim} for name, claim in ephemeral.items())
-    return role._replace(template={**role.template, "spec": {**pod, "volumes": volumes}})
+    return role._replace(
+        template={**role.template, "spec": {**pod, "volumes": volumes}}, kept_volumes=tuple(ephemeral)
+    )

@@ -17,6 +17,7 @@ from ganger.domain.workloads.jobs.job_pod_group import (
 )
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    JOB_OWNER,
     JobChild,
     JobFacts,
     JobReader,
@@ -244,7 +245,7 @@ class CronJobReader(JobReader):
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = name_spec_and_status(manifest)
         job = spec.at("jobTemplate", "spec")
-        role = job.build_pod_role("main", parallel_pod_count(job), {}, {})
+        role = job.build_pod_role("main", parallel_pod_count(job), {}, {})._replace(owner=JOB_OWNER)
         return JobFacts(
             (role,),
             _explicit_min_count(job),

@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    JOB_OWNER,
     CreationOrder,
     ExclusivePlacement,
     JobChild,
@@ -100,7 +101,7 @@ class JobSetReader(JobReader):
             pods = job.build_pod_role(
                 role, jobs * parallel_pod_count(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name}
             )
-            pods = pods._replace(naming=_pod_naming(f"{name}-{role}-{{unit}}", job))
+            pods = pods._replace(naming=_pod_naming(f"{name}-{role}-{{unit}}", job), owner=JOB_OWNER)
             if topology := _exclusive_topology(ManifestSection(manifest), each):
                 domains = ExclusivePlacement(
                     topology, _JOB_KEY, "Job", parallel_pod_count(job), f"{name}-{role}", _PRIORITY

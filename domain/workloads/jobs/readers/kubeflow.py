@@ -13,7 +13,7 @@ import msgspec
 from ganger.domain.workloads.jobs.job_kind import read_job_kind
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.operators import OperatorSignature
-from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts
+from ganger.domain.workloads.jobs.reader import JOB_OWNER, CreationOrder, JobFacts
 from ganger.domain.workloads.jobs.readers.declared import JobKindReader
 from ganger.domain.workloads.trimming.declaration import fields
 
@@ -58,7 +58,10 @@ class MPIJobReader(JobKindReader):
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         waits = ManifestSection(manifest).at("spec").text("launcherCreationPolicy") == "WaitForWorkersReady"
-        return super().parse_job(manifest)._replace(order=_LAUNCHER_LAST if waits else None)
+        facts = super().parse_job(manifest)
+        owners = {} if manifest.get("apiVersion") == "kubeflow.org/v1" else {"launcher": JOB_OWNER}
+        roles = tuple(role._replace(owner=owners.get(role.name)) for role in facts.roles)
+        return facts._replace(roles=roles, order=_LAUNCHER_LAST if waits else None)
 
     def operator_signature(self, manifest: Mapping[str, Any] | None) -> OperatorSignature | None:
         """Return the name pattern of the operator. For v1, it also matches the training-operator."""

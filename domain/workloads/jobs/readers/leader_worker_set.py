@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    STATEFUL_SET_OWNER,
     CreationOrder,
     ExclusivePlacement,
     JobChild,
@@ -134,7 +135,10 @@ def _with_claims_and_group_size(role: PodRole, group: ManifestSection, naming: P
     notes = {**template.at("metadata", "annotations").fields, _SIZE: str(group.number("size", 1))}
     metadata = {**template.at("metadata").fields, "annotations": notes}
     return with_claim_templates(
-        role._replace(template={**template.fields, "metadata": metadata}, naming=naming), group
+        role._replace(
+            template={**template.fields, "metadata": metadata}, naming=naming, owner=STATEFUL_SET_OWNER
+        ),
+        group,
     )
 
 

@@ -10,12 +10,14 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    JOB_OWNER,
     CreationOrder,
     JobChild,
     JobFacts,
     JobReader,
     OperatorProgress,
     OperatorStatus,
+    OwnerKind,
     PodRole,
     is_active,
     unfilled_roles,
@@ -104,7 +106,7 @@ def _cluster_roles(spec: ManifestSection, labels: Mapping[str, str]) -> tuple[Po
         role = group.build_pod_role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
         waiting = {**_WAIT_FOR_HEAD, **_ray_container_fields(role, "securityContext")}
         roles.append(_with_container(role, waiting, "initContainers"))
-    return tuple(roles)
+    return tuple(role._replace(owner=OwnerKind("ray.io/v1", "RayCluster")) for role in roles)
 
 
 def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodRole, ...]:
@@ -122,9 +124,10 @@ def _ray_job_roles(spec: ManifestSection, status: ManifestSection) -> tuple[PodR
     if mode != "K8sJobMode":
         return head, *workers
     if spec.at("submitterPodTemplate").fields:
-        return head, *workers, spec.build_pod_role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
+        submitter = spec.build_pod_role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
+        return head, *workers, submitter._replace(owner=JOB_OWNER)
     default = {"containers": [{**_ray_container_fields(head, "image"), **_SUBMIT}], "restartPolicy": "Never"}
-    return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default})
+    return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default}, owner=JOB_OWNER)
 
 
 def _autoscaled_group_clauses(spec: ManifestSection) -> tuple[str, ...]:

@@ -17,6 +17,7 @@ from ganger.domain.workloads.jobs.reader import (
     JobReader,
     OperatorProgress,
     OperatorStatus,
+    OwnerKind,
     PodRole,
 )
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
@@ -250,7 +251,8 @@ def _build_spark_role(name: str, spec: ManifestSection, role: str, number: int) 
         "metadata": {"labels": {**pod.at("labels").fields, _NAME_LABEL: name, **marks}},
         "spec": {"containers": [container], **{field: value for field, value in placing.items() if value}},
     }
-    return PodRole(role, number, template, (), tuple(marks.items()))
+    owner = OwnerKind("v1", "Pod") if role == "executor" else None
+    return PodRole(role, number, template, (), tuple(marks.items()), owner=owner)
 
 
 def _total_memory_mib(spec: ManifestSection, pod: ManifestSection) -> int:

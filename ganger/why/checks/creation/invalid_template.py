@@ -13,9 +13,11 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.quantities import to_milli
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.creation.missing_pods import MissingPods, decode_pod_spec
 from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.jobs.controller_additions import find_long_set_name
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
@@ -38,13 +40,17 @@ _VALIDATED_FIELDS: Final = re.compile(
 class InvalidTemplateCheck(TemplateCheck):
     """The Pod is invalid, often because a LimitRange adds a limit below the request.
 
-    ganger itself validates only resources, selectors, affinity, tolerations and spread.
+    ganger itself validates only resources, selectors, affinity, tolerations, spread, and the length of a
+    StatefulSet's name.
     """
 
     codes = (Code.CREATION_INVALID_TEMPLATE,)
     reads = (LIMIT_RANGE,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        if (name := find_long_set_name(case.job.parts, pods.role)) and name.is_certain:
+            shorter = f"with a name that is at least {count_noun(name.excess, 'character')} shorter"
+            yield Objection(((name.clause,),), (resubmit_remedy(case, shorter),))
         if not (faults := _pod_spec_errors(pods.spec)):
             return
         if defaults := list(_low_default_limit_objections(case, pods)):
