@@ -95,6 +95,7 @@ class Code:
     SCHEDULING_ROOM: Final = "scheduling.room"
     SCHEDULING_ROOM_BY_PREEMPTION: Final = "scheduling.roomByPreemption"
     SCHEDULING_ROOM_KEPT: Final = "scheduling.roomKept"
+    SCHEDULING_SHARED_DISK: Final = "scheduling.sharedDisk"
     SCHEDULING_TAINTS: Final = "scheduling.taints"
     SCHEDULING_TOPOLOGY: Final = "scheduling.topology"
     SCHEDULING_VOLUMES: Final = "scheduling.volumes"
@@ -102,6 +103,7 @@ class Code:
 
     BINDING_WAITS_FOR_BINDER: Final = "binding.waitsForBinder"
 
+    STARTUP_ATTACH_FAILED: Final = "startup.attachFailed"
     STARTUP_CRASHED: Final = "startup.crashed"
     STARTUP_EVICTED: Final = "startup.evicted"
     STARTUP_INIT_FAILED: Final = "startup.initFailed"

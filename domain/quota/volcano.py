@@ -70,6 +70,21 @@ def exceeded_cluster_capacity(tree: GangQueues, gang: QueuedGang) -> Iterator[Qu
         )
 
 
+def exceeded_limits_of_present_nodes(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
+    """Return the limits that keep a gang Pending only because the cluster is too small or too full."""
+    if gang.phase != PENDING or tree.cluster is None or gang.queue not in tree.queues:
+        return []
+    overruns = [*exceeded_cluster_capacity(tree, gang), *exceeded_overcommit_limits(tree, gang)]
+    gangs = sorted(tree.gangs.values(), key=lambda each: (each.since, each.job, each.uid))
+    for resource, asked in sorted(gang.minimum.items()):
+        limit = tree.cluster.get(resource, 0) * _OVERCOMMIT_PERCENT // 100
+        holders = tuple((each, each.allocated[resource]) for each in gangs if each.allocated.get(resource))
+        used = sum(amount for _, amount in holders)
+        if asked and used + asked > limit:
+            overruns.append(QuotaOverrun(gang.queue, OVERCOMMIT, resource, limit, asked, used, holders))
+    return overruns
+
+
 def assume_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
     """Return the queues and the gang as if Volcano had enqueued the gang and its Pods existed."""
     if gang.phase != PENDING:

@@ -112,8 +112,9 @@ class CsiNodeFacts(msgspec.Struct, frozen=True, gc=False):
 
 
 class CsiDriverFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A CSIDriver: its `storageCapacity` and `preventPodSchedulingIfMissing`."""
+    """A CSIDriver: its `attachRequired`, `storageCapacity` and `preventPodSchedulingIfMissing`."""
 
+    needs_attach: bool
     reports_capacity: bool
     required_on_node: bool
 
@@ -199,6 +200,7 @@ def parse_csi_node(manifest: Json) -> CsiNodeFacts:
 def parse_csi_driver(manifest: Json) -> CsiDriverFacts:
     spec = _nested_field(manifest, "spec")
     return CsiDriverFacts(
+        needs_attach=spec.get("attachRequired") is not False,
         reports_capacity=bool(spec.get("storageCapacity")),
         required_on_node=bool(spec.get("preventPodSchedulingIfMissing")),
     )

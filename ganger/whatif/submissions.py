@@ -38,6 +38,7 @@ from ganger.whatif.unchecked import (
 )
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
+from ganger.why.checks.common.shared_disks import findings_of_simulated_placement
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
@@ -108,13 +109,13 @@ class Submission(NamedTuple):
             or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
         if placed >= min(self.needed, case.job.needed or self.needed):
-            return True, lasting
+            return True, [*lasting, *findings_of_simulated_placement(case)]
         found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
         late = [
             each
             for each in found
-            if (each.is_blocking or each.code == Code.SCHEDULING_NODE_COMING)
+            if (each.is_blocking or each.code in (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_SHARED_DISK))
             and each.stage in stages
             and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]

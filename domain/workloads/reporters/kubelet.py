@@ -353,6 +353,12 @@ def is_multi_attach_error(message: str) -> bool:
     return message.startswith(("Multi-Attach error", "Waiting for detach"))
 
 
+def parse_volume_users(message: str) -> list[str]:
+    """Return the names of the Pods that have the volume of a Multi-Attach error."""
+    names = message.partition("used by pod(s) ")[2].partition(" and ")[0]
+    return names.replace(",", " ").split()
+
+
 def parse_missing_runtime_handler(message: str) -> str | None:
     found = _NO_HANDLER.search(message)
     return found[1] if found else None

@@ -172,6 +172,11 @@ class Case:
 
         return self.cached_for_all_jobs(other_case, (Case.for_other_job, ref))
 
+    def for_whole_job(self) -> "Case":
+        """Return the Case of the job that owns the Pod asked about; this Case if it is about no Pod."""
+        is_of_pod = self.ref.kind == POD.name and self.job.pods
+        return self.for_other_job(self.job_of(self.job.pods[0])) if is_of_pod else self
+
     def cached(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
         """Return `compute(self)`, computed once for this Case, or once for each `key`."""
         if (key := compute if key is None else key) not in self._cache:

@@ -77,6 +77,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "faulty_nodes.UnhealthyNodeTaintCheck",
         "autoscaler.AutoscalerReportCheck",
         "fits.FitsOrCannotTellCheck",
+        "room_ahead.SharedDiskCheck",
         "room_ahead.FitOnceAdmittedCheck",
     ),
     Stage.BINDING: (

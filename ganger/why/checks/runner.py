@@ -45,9 +45,7 @@ def findings_of(case: Case) -> list[Finding]:
             findings += check.run(case)
     relevant = _drop_scheduling_if_leader_ended(findings)
     if case.state.observed is not None:
-        from ganger.why.checks.scheduling.autoscaler import with_autoscaler_in_mind
-
-        relevant = with_autoscaler_in_mind(case, relevant)
+        relevant = _with_autoscaler(case, relevant)
     findings = without_forbidden_commands(case.state, with_outdated_pods_remedy(case, relevant))
     unread = [
         finding for stage, some in checks.items() for finding in _unread_kinds_findings(case, stage, some)
@@ -70,6 +68,18 @@ def findings_of(case: Case) -> list[Finding]:
     if passes_gang_queue_after_change(case):
         findings = [each for each in findings if each.not_judged != (QUOTA,)]
     return with_scheduler_message(case, sort_headline_first([*findings, *unread]))
+
+
+def _with_autoscaler(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    from ganger.why.checks.scheduling.autoscaler import with_autoscaler_in_mind
+
+    system = case.unit and case.unit.reported.gang_system
+    if system and system.system == "Volcano":
+        from ganger.why.checks.queue.volcano import with_pods_hidden_by_volcano
+
+        if explained := with_pods_hidden_by_volcano(case, findings):
+            return explained
+    return with_autoscaler_in_mind(case, findings)
 
 
 def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Finding]:

@@ -18,6 +18,7 @@ from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
 from ganger.why.case.case import Case
+from ganger.why.checks.common.shared_disks import SHARED_CLAIM_CURES, is_shared_within_job
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 
@@ -32,7 +33,9 @@ def advice_for_volume_claims(case: Case) -> list[Remedy]:
 def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
     objects, ref = case.state.volumes, Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
     of_class, look = objects.class_of(claim), kubectl_on_object("describe", ref)
-    if claim.deleting:
+    if claim.is_read_write_once_pod and is_shared_within_job(case, claim.key):
+        yield from map(_fix_volume_remedy, SHARED_CLAIM_CURES)
+    elif claim.deleting:
         yield _fix_volume_remedy("use another claim, or create ", ref, " again when it is gone", command=look)
     elif claim.phase == "Lost" or (claim.volume and objects.volume_of(claim) is None):
         yield _fix_volume_remedy(

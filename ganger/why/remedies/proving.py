@@ -47,6 +47,7 @@ _NOT_FIXED_BY_ROOM: Final = (
     Code.SCHEDULING_WOULD_NOT_BIND,
     Code.SCHEDULING_NEEDED_MEMBER,
     Code.SCHEDULING_MEMBER_STUCK,
+    Code.SCHEDULING_SHARED_DISK,
 )
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
 

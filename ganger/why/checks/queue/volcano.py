@@ -1,11 +1,15 @@
 """A gang that a Queue of Volcano gates."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from heapq import nlargest
+from typing import Final
 
-from ganger.domain.findings.finding import Finding, Fix, Remedy
+from msgspec.structs import replace
+
+from ganger.domain.findings.codes import CONTENTION_CODES, Code
+from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
 from ganger.domain.kube.resources import to_quantity
@@ -20,12 +24,15 @@ from ganger.domain.quota.volcano import (
     assume_enqueued,
     exceeded_capabilities,
     exceeded_cluster_capacity,
+    exceeded_limits_of_present_nodes,
     exceeded_overcommit_limits,
     exceeded_volcano_limits,
     exceeded_weighted_shares,
     queues_over_share,
     uses_capacity_plugin,
 )
+from ganger.domain.workloads.controllers.scale_up import autoscaler_of
+from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -37,6 +44,17 @@ from ganger.why.checks.queue.gang_queues import (
     queue_ref,
     raise_queue_field_remedy,
 )
+
+_KINDS_THAT_AWAIT_ENQUEUE: Final = (
+    VOLCANO_JOB,
+    "JAXJob.kubeflow.org",
+    "PaddleJob.kubeflow.org",
+    "PyTorchJob.kubeflow.org",
+    "SparkApplication.sparkoperator.k8s.io",
+    "TFJob.kubeflow.org",
+    "XGBoostJob.kubeflow.org",
+)
+"""The kinds that lack Pods while their PodGroup is Pending, although `whatif` makes all Pods at once."""
 
 
 class VolcanoQueueCheck(GangQueueCheck):
@@ -125,14 +143,17 @@ class VolcanoQueueCheck(GangQueueCheck):
 def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> QuotaOverrun | None:
     """Return the overrun if the gang exceeds the cluster's capacity, which caps its queue; else None.
 
-    Only some Volcano configurations have this cap, so it counts only if Volcano's message blames the queue.
+    Only some Volcano configurations have this cap, so it counts only if Volcano's message blames the queue,
+    or if its Pods would otherwise seem to get new nodes.
     In a what-if, a plain lack of free nodes is left to the scheduling checks.
     """
-    if case.unit is None or not case.unit.reported.reports_volcano_queue_quota:
+    if _autoscaler_that_lacks_pods(case):
+        overruns = exceeded_limits_of_present_nodes(tree, gang)
+    elif case.unit is not None and case.unit.reported.reports_volcano_queue_quota:
+        overruns = list(exceeded_cluster_capacity(tree, gang))
+    else:
         return None
-    over = min(
-        exceeded_cluster_capacity(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None
-    )
+    over = min(overruns, key=lambda each: (each.rule != CLUSTER, gpus_first_key(each.resource)), default=None)
     return None if over is None or (case.original is not None and _whole_job_does_not_fit(case)) else over
 
 
@@ -178,3 +199,75 @@ def _list_siblings_with_guarantee(tree: GangQueues, over: QuotaOverrun) -> Phras
         for name, each in sorted(tree.queues.items())
         if name != over.queue and (each.parent or ROOT) == parent and each.guarantee.get(over.resource)
     )
+
+
+# Volcano enqueues a gang only if today's nodes are enough, and an autoscaler adds nodes only for Pods.
+#
+# Sources: Volcano, the actions `enqueue` and `allocate`, and `syncJob`; Kubeflow's training operator,
+# `DelayPodCreationDueToPodGroup`. A higher `overcommit-factor` is no cure: `proportion` also caps each queue.
+
+
+def with_pods_hidden_by_volcano(case: Case, findings: Sequence[Finding]) -> list[Finding] | None:
+    """Return the findings with this deadlock and its cures; None if the job does not have it."""
+    autoscaler = _autoscaler_that_lacks_pods(case)
+    if not (autoscaler and _needs_nodes_to_be_enqueued(case)):
+        return None
+    # A resource that no node has is normal while its group is at zero nodes.
+    kept = [each for each in findings if each.code != Code.SCHEDULING_RESOURCE_ABSENT]
+    cause = next((each for each in kept if _is_about_size_of_cluster(case, each)), None)
+    if cause is None:
+        return None
+    clauses = (
+        (f"{autoscaler} adds no nodes for it: an autoscaler sees only Pods that exist",),
+        ("the job gets its Pods only after Volcano enqueues it, and Volcano waits for the nodes",),
+    )
+    remedies = (*cause.remedies, *_cures_for_hidden_pods(case, kept))
+    explained = replace(cause, clauses=(*clauses, *cause.clauses), remedies=remedies)
+    return [explained if each is cause else each for each in kept]
+
+
+def _autoscaler_that_lacks_pods(case: Case) -> str:
+    """Return the name of the cluster's autoscaler if it cannot see all Pods of the job; else empty."""
+    if not (autoscaler := autoscaler_of((case.original or case).state)):
+        return ""
+    job = case.for_whole_job().job
+    are_simulated = case.forked_at is not None and _kind_of_job(case) in _KINDS_THAT_AWAIT_ENQUEUE
+    return autoscaler if job.missing or not job.pods or are_simulated else ""
+
+
+def _kind_of_job(case: Case) -> str:
+    return next((part.declared.name for part in case.job.parts if part.declared), "")
+
+
+def _needs_nodes_to_be_enqueued(case: Case) -> bool:
+    check = VolcanoQueueCheck()
+    if case.unit is None or not check.applies(case):
+        return False
+    reported = case.unit.reported
+    if case.forked_at is None and reported.waits_for_capacity:
+        return True
+    if (found := check.read_queues_and_gang(case)) is None:
+        return reported.reports_volcano_queue_quota and not reported.admitted
+    return bool(exceeded_limits_of_present_nodes(*found))
+
+
+def _is_about_size_of_cluster(case: Case, finding: Finding) -> bool:
+    if finding.code != Code.QUEUE_OVER_LIMIT:
+        return finding.needs_change and finding.stage is Stage.SCHEDULING and finding.code in CONTENTION_CODES
+    found = VolcanoQueueCheck().read_queues_and_gang(case)
+    return found is not None and not exceeded_capabilities(*found)
+
+
+def _cures_for_hidden_pods(case: Case, findings: Sequence[Finding]) -> Iterator[Remedy]:
+    yield Remedy(
+        kind=Fix.SCALE_UP,
+        phrase=("remove enqueue from the actions in volcano-scheduler.conf; then all jobs get Pods at once",),
+    )
+    are_nodes_searched = any(each.needs_change and each.stage is Stage.SCHEDULING for each in findings)
+    if not are_nodes_searched:
+        yield Remedy(kind=Fix.SCALE_UP, phrase=("add the nodes by hand",))
+    if _kind_of_job(case) != VOLCANO_JOB:  # its controller computes minResources, and writes it back
+        yield Remedy(
+            kind=Fix.CHANGE_TEMPLATE,
+            phrase=("submit it with minResources for its PodGroup that the present nodes can meet",),
+        )

@@ -33,6 +33,23 @@ _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"
 
 
+class SharedDiskCheck(Check):
+    """Pods of the job share a ReadWriteOnce volume, and need several nodes. The scheduler binds them, but
+    only one node can attach it. See docs/reference/volumes-and-devices.md#pods-that-share-a-volume.
+    """
+
+    codes = (Code.SCHEDULING_SHARED_DISK,)
+
+    def applies(self, case: Case) -> bool:
+        return case.state.observed is not None and bool(case.state.volumes.claims) and not case.needs_one_pod
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if case.job.missing or any(pod.spec.volumes for pod in case.job.pods):
+            from ganger.why.checks.common.shared_disks import shared_disk_findings
+
+            yield from shared_disk_findings(case)
+
+
 class FitOnceAdmittedCheck(Check):
     """Looks ahead to the scheduling of all Pods of the job.
 

@@ -1,5 +1,6 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Ref
@@ -59,10 +60,15 @@ class VolumeNotMountedCheck(StartupCheck):
     - `startup.attachFailed`: A volume cannot be attached, for example because another node has it.
     """
 
-    codes = ("startup.mountFailed", "startup.attachFailed")
+    codes = ("startup.mountFailed", Code.STARTUP_ATTACH_FAILED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         event = stuck.mount_or_sandbox_warning(case)
+        if stuck.pod.spec.volumes and stuck.awaits_volumes_or_sandbox and case.state.observed is not None:
+            from ganger.why.checks.common.shared_disks import shared_disk_fault
+
+            if fault := shared_disk_fault(case, stuck.pod, event):
+                return fault
         if (
             event is None
             or event.reason not in kubelet.MOUNT_FAILURES
@@ -84,7 +90,14 @@ class VolumeNotMountedCheck(StartupCheck):
                 f"{volume} is attached to another node, and allows only one",
             )
             remedy = "end the Pod that uses the volume, or use a ReadWriteMany volume"
+            if _is_held_by_own_pod(case, event.message):
+                remedy = "wait until the job's earlier Pod is gone; if it stays, check its node"
         else:
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
         remedies = untested_remedy(Fix.FIX_VOLUME, remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, event, names_nodes=True)
+
+
+def _is_held_by_own_pod(case: Case, message: str) -> bool:
+    users = kubelet.parse_volume_users(message)
+    return any(pod.name in users for pod in case.for_whole_job().job.pods)

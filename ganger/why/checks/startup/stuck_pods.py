@@ -48,12 +48,14 @@ class StuckPod(NamedTuple):
 
     def mount_or_sandbox_warning(self, case: Case) -> Quoted | None:
         """Return the Pod's mount or sandbox warning Event; None once a container is past that step."""
+        if not self.awaits_volumes_or_sandbox:
+            return None
+        return mount_or_sandbox_failure(case.kube_events_about(self.pod.uid))
+
+    @property
+    def awaits_volumes_or_sandbox(self) -> bool:
         is_further = any(each.is_running or each.waits or each.failure for each in self.container_reports)
-        return (
-            None
-            if is_further or self.pod.phase != "Pending"
-            else mount_or_sandbox_failure(case.kube_events_about(self.pod.uid))
-        )
+        return self.pod.phase == "Pending" and not is_further
 
 
 class StartupCheck(Check):
