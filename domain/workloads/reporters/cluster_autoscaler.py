@@ -5,6 +5,8 @@ Source: its processors, status/eventing_scale_up_processor.go and provreq/pods_f
 
 import enum
 import re
+from collections import Counter
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
@@ -23,19 +25,25 @@ class Distance(enum.IntEnum):
 
 
 class ScaleUpObstacle(NamedTuple):
-    """The reason why an autoscaler adds no node, the remedy to suggest, and the `pools` that it names."""
+    """The reason why an autoscaler adds no node, the remedy to suggest, and the `pools` that it names.
+
+    `other_remedies` are for other node groups. `provider_error` can name an account, so it is private.
+    """
 
     why: str
     remedy: str
     distance: Distance = Distance.OTHER
     pools: tuple[str, ...] = ()
     command: str = ""
+    other_remedies: tuple[str, ...] = ()
+    provider_error: str = ""
 
 
 class ScaleUpAnswer(NamedTuple):
     """An autoscaler's response to a pending Pod: the nodes that it adds, or why it adds none.
 
     `node` is the nominated Node, new or old, if it has registered. `claim` is that Node's NodeClaim.
+    `groups` has the names of the node groups that grow.
     """
 
     autoscaler: str
@@ -45,62 +53,69 @@ class ScaleUpAnswer(NamedTuple):
     node: str = ""
     claim: str = ""
     node_count: int = 1
+    groups: tuple[str, ...] = ()
 
 
 CLUSTER_AUTOSCALER: Final = "Cluster Autoscaler"
+REFUSAL: Final = "NotTriggerScaleUp"
+PRIORITY_CUTOFF: Final = -10
+"""The default of `--expendable-pods-priority-cutoff`. Pods below it get no nodes, and no Events."""
+_COUNTED_REASON: Final = re.compile(r"[:,] (\d{1,9}) ")
 _GROWS: Final = re.compile(r"\{(\S+) (\d{1,9})->(\d{1,9}) \(max: \d+\)\}")
 _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)")
-_TAINT: Final = re.compile(r"taint (\{[^}]*\})")
+_TAINT: Final = re.compile(r"taint \{([^:}]*)")
 _CONSUMES: Final = re.compile(r"because it's consuming ProvisioningRequest [^/\s]+/([\w.-]*\w)")
 _CLOUD: Final = "check the quota and the capacity of the cloud, or add another node group"
-_OBSTACLES: Final = (
-    (
-        "max node group size reached",
-        "a node group is at its maximum size",
-        "raise the node group's maximum size",
-        Distance.LIMIT,
+
+AT_MAXIMUM: Final = ScaleUpObstacle(
+    "a node group is at its maximum size", "raise the node group's maximum size", Distance.LIMIT
+)
+IN_BACKOFF: Final = ScaleUpObstacle(
+    "the last scale-up of a node group failed or timed out",
+    "check the quota and the capacity of the cloud, and that new nodes can join the cluster",
+    Distance.NOT_READY,
+)
+UNHEALTHY: Final = ScaleUpObstacle(
+    "a node group is not ready", "repair the nodes of the node group", Distance.NOT_READY
+)
+SKIP_REASONS: Final = (AT_MAXIMUM, IN_BACKOFF, UNHEALTHY)
+"""The reasons that come from a group's state, whether or not the group suits the Pod."""
+UNTOLERATED_TAINT: Final = ScaleUpObstacle(
+    "the Pods do not tolerate the taint of a new node",
+    "tolerate the taint, if that node group is meant for this job",
+    Distance.TAINT,
+)
+WRONG_LABELS: Final = ScaleUpObstacle(
+    "a new node would not match the node selector",
+    "correct the node selector, or else add a node group with these labels",
+    Distance.SELECTOR,
+)
+_OBSTACLES: Final = {
+    "max node group size reached": AT_MAXIMUM,
+    "max cluster|max total nodes|exceeded quota: ": ScaleUpObstacle(
+        "the cluster is at its maximum size", "raise the autoscaler's limits", Distance.LIMIT
     ),
-    (
-        "max cluster|max total nodes|exceeded quota: ",
-        "the cluster is at its maximum size",
-        "raise the autoscaler's limits",
-        Distance.LIMIT,
-    ),
-    (
-        "in backoff after failed scale-up",
-        "the last scale-up of a node group failed",
-        _CLOUD,
-        Distance.NOT_READY,
-    ),
-    (
-        "not ready for scale-up",
-        "a node group is not ready",
-        "repair the nodes of the node group",
-        Distance.NOT_READY,
-    ),
-    (
-        "volume",
+    "in backoff after failed scale-up": IN_BACKOFF,
+    "not ready for scale-up": UNHEALTHY,
+    "taint": UNTOLERATED_TAINT,
+    "[Vv]olume": ScaleUpObstacle(
         "a new node could not have the volumes",
         "add a node group in the zone of the volumes",
         Distance.SELECTOR,
     ),
-    (
-        "node affinity/selector|node selector",
-        "a new node would not match the node selector",
-        "add a node group with these labels",
-        Distance.SELECTOR,
-    ),
+    "node affinity/selector|node selector": WRONG_LABELS,
+}
+_UNKNOWN_REASON: Final = ScaleUpObstacle(
+    "it gives its reason in its message", f"remove the cause that {CLUSTER_AUTOSCALER} names"
 )
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
     """Parse a Cluster Autoscaler Event into the nodes it adds or why it adds none; None for other Events."""
     if event.reason == "TriggeredScaleUp":
-        grown = _GROWS.findall(event.message)
-        groups = [f"{name.rpartition('/')[2]} from {now} to {then} nodes" for name, now, then in grown]
-        coming = f"grows node group {first_few(groups)}" if groups else "adds a node"
-        count = sum(int(then) - int(now) for _, now, then in grown)
-        return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, coming, node_count=count)
+        return growth_answer(
+            event, [(name, int(now), int(then)) for name, now, then in _GROWS.findall(event.message)]
+        )
     if event.reason == "FailedScaleUp":
         return ScaleUpAnswer(
             CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),)
@@ -109,27 +124,56 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
         why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods"
         remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, create a new one"
         return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle(why, remedy),))
-    if event.reason != "NotTriggerScaleUp":
-        return None
-    known = [
-        ScaleUpObstacle(why, cure, distance)
-        for words, why, cure, distance in _OBSTACLES
-        if re.search(words, event.message)
-    ]
-    if "taint" in event.message:
-        taints = " ".join(
-            filter(None, ("the taint", first_few(dict.fromkeys(_TAINT.findall(event.message)))))
-        )
-        cure = f"tolerate {taints}, if that node group is meant for this job"
-        known.append(
-            ScaleUpObstacle(f"the Pods do not tolerate {taints} of a new node", cure, Distance.TAINT)
-        )
-    if short := first_few(sorted(set(_INSUFFICIENT.findall(event.message)))):
-        remedy = f"add a node group with enough {short}, or declare it in the template of an empty group"
-        known.append(
-            ScaleUpObstacle(f"it expects too little {short} on a new node", remedy, Distance.INSTANCE_TYPE)
-        )
-    return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, obstacles=tuple(known))
+    return ScaleUpAnswer(CLUSTER_AUTOSCALER, event) if event.reason == REFUSAL else None
+
+
+def growth_answer(said: Quoted, growths: Sequence[tuple[str, int, int]]) -> ScaleUpAnswer:
+    """Return the answer for growing groups, each with its name, its old size and its new size."""
+    groups = [f"{short_group_name(name)} from {old} to {new} nodes" for name, old, new in growths]
+    return ScaleUpAnswer(
+        CLUSTER_AUTOSCALER,
+        said,
+        f"grows node group {first_few(groups)}" if groups else "adds a node",
+        node_count=max(sum(new - old for _, old, new in growths), 1),
+        groups=tuple(name for name, _, _ in growths),
+    )
+
+
+def short_group_name(name: str) -> str:
+    """Return the last part of a group's name, which is a URL with some providers."""
+    return name.rpartition("/")[2]
+
+
+def count_refusal_reasons(message: str) -> Counter[ScaleUpObstacle]:
+    """Return how many node groups have each reason of a refusal."""
+    _, *parts = _COUNTED_REASON.split(message)
+    parts = parts or ["1", message]
+    reasons = Counter[ScaleUpObstacle]()
+    for text, count in sorted(zip(parts[1::2], parts[::2], strict=True)):
+        known = (obstacle for words, obstacle in _OBSTACLES.items() if re.search(words, text))
+        short = _INSUFFICIENT.search(text)
+        reasons[size_obstacle(short[1]) if short else next(known, _UNKNOWN_REASON)] += int(count)
+    return reasons
+
+
+def taint_keys_in(message: str) -> list[str]:
+    return sorted(set(_TAINT.findall(message)))
+
+
+def taint_obstacle(taints: str) -> ScaleUpObstacle:
+    if not taints:
+        return UNTOLERATED_TAINT
+    why = f"the Pods do not tolerate the taint {taints} of a new node"
+    return ScaleUpObstacle(
+        why, f"tolerate {taints}, if that node group is meant for this job", Distance.TAINT
+    )
+
+
+def size_obstacle(resources: str) -> ScaleUpObstacle:
+    cure = f"request less {resources}, or add a node group with larger nodes"
+    if "/" in resources:
+        cure = f"add a node group with enough {resources}, or declare it in the template of an empty group"
+    return ScaleUpObstacle(f"it expects too little {resources} on a new node", cure, Distance.INSTANCE_TYPE)
 
 
 def scale_down_protection(event: Quoted) -> str:

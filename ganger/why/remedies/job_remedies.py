@@ -98,7 +98,8 @@ class _RemedyTranslator:
         self._roles = () if facts is None else facts.roles
 
     def translate(self, change: Remedy) -> Remedy | None:
-        if change.pods and self._is_gang_of_several_jobs() and not self._edits_uncreated_object(change):
+        is_shared = change.pods and (self._is_gang_of_several_jobs() or self._changes_only_other_jobs(change))
+        if is_shared and not self._edits_uncreated_object(change):
             return self._owners_templates_remedy(change)
         if change.pods and (self._top is not None or self._edits_uncreated_object(change)):
             return self._template_remedy(change)
@@ -202,6 +203,12 @@ class _RemedyTranslator:
         if self._top is None:
             return root.kind != POD_GROUP
         return root not in unshared_root_groups(case.state, case.job)
+
+    def _changes_only_other_jobs(self, change: Remedy) -> bool:
+        own = {pod.key for pod in self._case.job.pods}
+        return self._top is not None and all(
+            key in self._case.state.pods and key not in own for key in change.pods
+        )
 
     def _is_child_of_shared_tree(self, subject: str) -> bool:
         group = self._case.state.group_of(subject)

@@ -5,8 +5,10 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US
 from ganger.domain.workloads.read_kinds.events import events_about
@@ -27,7 +29,8 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     if case.state.observed is None:
         return []
     replies = []
-    for pod in unbound_pods(case):
+    current_answers: dict[tuple[PodShape, ScaleUpAnswer], ScaleUpAnswer | None] = {}
+    for pod in (*unbound_pods(case), *_other_members_without_room(case)):
         parsed = (
             cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
             for said in case.kube_events_about(pod.uid)
@@ -46,9 +49,29 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
             failures := events_about(case.state, karpenter.NODE_CLAIM_EVENT_NAMESPACE, answer.claim)
         ):
             answer = karpenter.failed_launch_answer(answer, failures[0])
+        if answer.autoscaler == cluster_autoscaler.CLUSTER_AUTOSCALER:
+            from ganger.why.checks.common.aged_events import current_answer
+
+            key = (pod.spec.shape, answer)
+            if key not in current_answers:
+                current_answers[key] = current_answer(case, *key)
+            if (current := current_answers[key]) is None:
+                continue
+            answer = current
         if case.forked_at is None or not (answer.coming or _may_be_lifted(case, pod, case.forked_at)):
             replies.append((pod, answer))
     return replies
+
+
+def _other_members_without_room(case: Case) -> list[Pod]:
+    """Return the Pods of other jobs that the job's gang needs, and that fit on no node."""
+    if not case.job.groups or (unit := case.unit) is None or unit.group is None:
+        return []
+    own = {pod.key for pod in case.job.pods}
+    if len(own) >= unit.group.min_count:
+        return []
+    others = (pod for pod in unit.pods if pod.key not in own and case.kube_events_about(pod.uid))
+    return [pod for pod in others if not FreeRoom(case.state).count_fitting_pods([pod])]
 
 
 def _may_be_lifted(case: Case, pod: Pod, forked_at: int) -> bool:

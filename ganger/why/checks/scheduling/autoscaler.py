@@ -1,7 +1,7 @@
 """What Cluster Autoscaler or Karpenter does for a job that lacks nodes. Today's nodes are not all nodes."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -9,8 +9,10 @@ from msgspec.structs import replace
 from ganger.advising.unread_kinds import unread_kinds_hint
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
@@ -24,8 +26,16 @@ from ganger.domain.workloads.controllers.scale_up import (
     predict_autoscaler_help,
 )
 from ganger.domain.workloads.jobs.operators import OperatorSignature
+from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT, autoscaler_status
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
-from ganger.domain.workloads.reporters.cluster_autoscaler import Distance, ScaleUpAnswer, ScaleUpObstacle
+from ganger.domain.workloads.reporters.cluster_autoscaler import (
+    CLUSTER_AUTOSCALER,
+    PRIORITY_CUTOFF,
+    REFUSAL,
+    Distance,
+    ScaleUpAnswer,
+    ScaleUpObstacle,
+)
 from ganger.domain.workloads.reporters.karpenter import KARPENTER
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
@@ -33,6 +43,8 @@ from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_c
 from ganger.why.checks.common.program_logs import ClusterComponent, read_program_log_remedy
 from ganger.why.checks.common.scale_up import autoscaler_replies_to_pods
 
+_FIRST_ANSWER_US: Final = 60 * SECOND
+"""Cluster Autoscaler lets new Pods with GPUs wait for 30 seconds, and then answers in its next loop."""
 _ANSWERS: Final = (Code.SCHEDULING_NODE_COMING, Code.SCHEDULING_NO_SCALE_UP)
 _LACKS: Final = frozenset(
     {
@@ -53,8 +65,9 @@ class AutoscalerReportCheck(Check):
     - `scheduling.nodeComing`: Cluster Autoscaler or Karpenter is adding nodes, or may add them. 15 minutes
       after the first scale-up for a Pod, ganger calls its node overdue.
     - `scheduling.noScaleUp`: The autoscaler adds no node that would help, by its own words or by its
-      NodePools. The answer names the pool that is nearest to success. If the cloud has no capacity for a
-      NodeClaim, only Events in the namespace `default` show it.
+      NodePools. For Karpenter, the answer names the pool that is nearest to success. If the cloud has no
+      capacity for a NodeClaim, only Events in the namespace `default` show it. For Cluster Autoscaler, the
+      answer has the reasons of the node groups that may suit the Pods.
     """
 
     codes = _ANSWERS
@@ -75,13 +88,21 @@ class AutoscalerReportCheck(Check):
             yield _nodes_coming_finding(case, coming)
             return
         pod, answer = refused[0]
-        obstacle = _obstacle_in(case, pod, answer)
+        obstacle = _obstacle_in(case, pod, answer, has_nodes_coming=bool(coming))
         if obstacle and obstacle.distance is Distance.INSTANCE_TYPE and _suits_only_static_nodes(case, pod):
             return
-        found = _no_scale_up_finding(case, len(refused), answer.autoscaler, obstacle, answer.said)
+        own_count = len({each.key for each in case.job.pods} & {each.key for each, _ in refused})
+        found = _no_scale_up_finding(case, own_count, answer.autoscaler, obstacle, answer.said)
+        if not own_count:
+            found = replace(
+                found, summary=("its gang needs ", case.job_of(pod), ", which cannot get a new node")
+            )
         more = [(_describe_coming_nodes(coming),)] if coming else []
         if answer.autoscaler == KARPENTER and not case.has_read_kind(NODE_POOL):
             more.append((f"its NodePools were not read: {unread_kinds_hint(case.state, [NODE_POOL.kind])}",))
+        is_of_group_state = obstacle is not None and obstacle.distance <= Distance.NOT_READY
+        if answer.said.reason == REFUSAL and is_of_group_state and autoscaler_status(case.state) is None:
+            more.append(("its status was not read, and its Events can lag by 5 minutes",))
         yield replace(found, clauses=(*found.clauses, *more))
 
 
@@ -188,6 +209,8 @@ def _prediction(
         )
     if coming is not None:
         return coming
+    if who == CLUSTER_AUTOSCALER and outlook.may_come:
+        obstacle = _priority_obstacle(pods) or obstacle or _obstacle_in_status(case, lacking)
     if obstacle is not None:
         # A pool with a taint or other labels may be meant for other jobs than those on today's nodes.
         is_meant = obstacle.distance in (Distance.LIMIT, Distance.NOT_READY, Distance.OTHER)
@@ -204,6 +227,9 @@ def _prediction(
     if not outlook.may_come:
         return None
     is_unanswered = status is Effect.BLOCKS and case.forked_at is None
+    is_new = case.now - min(pod.created_us for pod in pods) < _FIRST_ANSWER_US
+    if who == CLUSTER_AUTOSCALER and is_unanswered and is_new:
+        return _first_answer_finding()
     ask = read_program_log_remedy(case, _component(who), "if no node comes, ")
     return Finding(
         code=Code.SCHEDULING_NODE_COMING,
@@ -219,6 +245,35 @@ def _prediction(
     )
 
 
+def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
+    if (priority := max(pod.spec.priority for pod in pods)) >= PRIORITY_CUTOFF:
+        return None
+    return ScaleUpObstacle(
+        f"by default it ignores Pods with a priority below {PRIORITY_CUTOFF}, and these Pods have {priority}",
+        f"submit the job with a priority of at least {PRIORITY_CUTOFF}, or lower the autoscaler's "
+        "--expendable-pods-priority-cutoff",
+    )
+
+
+def _obstacle_in_status(case: Case, shapes: Iterable[PodShape]) -> ScaleUpObstacle | None:
+    from ganger.domain.workloads.controllers.node_groups import node_groups_for
+
+    obstacles = (node_groups_for(case.state, shape).obstacle_in_status() for shape in shapes)
+    return next(filter(None, obstacles), None)
+
+
+def _first_answer_finding() -> Finding:
+    return Finding(
+        code=Code.SCHEDULING_NODE_COMING,
+        status=Effect.WAITS,
+        summary=("it needs new nodes",),
+        clauses=(
+            (f"{CLUSTER_AUTOSCALER} has not answered yet: it lets new Pods wait for up to 30 seconds",),
+        ),
+        remedies=untested_remedy(Fix.WAIT, "wait a minute, and ask again"),
+    )
+
+
 def _needs_neighbour(shape: PodShape) -> bool:
     terms = shape.peer.terms.affinity if shape.peer and shape.peer.terms else ()
     return any(each.topology_key == "kubernetes.io/hostname" for each in terms)
@@ -231,8 +286,15 @@ def _suits_only_static_nodes(case: Case, pod: Pod) -> bool:
     return is_of_no_pool and FreeRoom(case.state, is_empty=True).count_fitting_pods([pod]) > 0
 
 
-def _obstacle_in(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpObstacle | None:
-    """Return the obstacle of the pool that is nearest to success; None if the refusal is not understood."""
+def _obstacle_in(
+    case: Case, pod: Pod, answer: ScaleUpAnswer, *, has_nodes_coming: bool
+) -> ScaleUpObstacle | None:
+    """Return the obstacle in a refusal that matters to the Pod; None if the refusal is not understood."""
+    if answer.said.reason == REFUSAL:
+        from ganger.domain.workloads.controllers.node_groups import node_groups_for
+
+        groups = node_groups_for(case.state, pod.spec.shape)
+        return groups.obstacle_in_refusal(answer.said.message, has_nodes_coming=has_nodes_coming)
     pools = read_node_pools(case.state) if answer.autoscaler == KARPENTER else None
     if not pools or answer.claim or answer.said.reason != "FailedScheduling" or not answer.obstacles:
         return min(answer.obstacles, key=lambda each: each.distance, default=None)
@@ -243,16 +305,23 @@ def _obstacle_in(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpObstacle
 def _no_scale_up_finding(
     case: Case, count: int, who: str, obstacle: ScaleUpObstacle | None, said: Quoted | None
 ) -> Finding:
-    why, cure, _, _, command = obstacle or ScaleUpObstacle(
+    obstacle = obstacle or ScaleUpObstacle(
         "it gives its reason in its message", f"remove the cause that {who} names"
     )
+    clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
+    if obstacle.provider_error:
+        clause += (Private(Ref.parse(STATUS_SUBJECT), f"; its status says {obstacle.provider_error!r}", ""),)
+    commands = (obstacle.command,) if obstacle.command else ()
     return Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
         status=Effect.BLOCKS,
         summary=(f"{describe_pod_count(case, count)} cannot get a new node",),
-        clauses=((f"{who} {'adds no node' if said else 'cannot help'}: {why}",),),
+        clauses=(clause,),
         said=said,
-        remedies=(Remedy(kind=Fix.SCALE_UP, phrase=(cure,), commands=(command,) if command else ()),),
+        remedies=(
+            Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), commands=commands),
+            *(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in obstacle.other_remedies),
+        ),
     )
 
 
@@ -266,7 +335,7 @@ def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Findin
         status=Effect.WAITS,
         summary=(f"{pods} must wait for {by_count(nodes, 'a new node', 'new nodes')}",),
         clauses=((_describe_coming_nodes(coming),),),
-        said=first.said,
+        said=first.said if first.said.message else None,
         remedies=untested_remedy(
             Fix.WAIT, f"wait until the new {by_count(nodes, 'node is', 'nodes are')} ready"
         ),

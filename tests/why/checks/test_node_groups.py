@@ -1,0 +1,174 @@
+"""`why` finds the node group that matters, in clusters that were saved beside Cluster Autoscaler 1.34.5."""
+
+import gzip
+import json
+import re
+from copy import deepcopy
+
+import pytest
+
+from support.commands.cli_world import Ganger
+from support.paths import DATA
+
+CASES = json.loads(gzip.decompress((DATA / "saved_clusters/node_groups/cases.json.gz").read_bytes()))
+"""Each has patterns that the answer `must` and `must_not` have, and the `remedy` that started the job."""
+FULL = "max node group size reached"
+BACKOFF = "in backoff after failed scale-up"
+
+
+@pytest.fixture
+def why(tmp_path, capsys, monkeypatch):
+    def run(objects):
+        file = tmp_path / "cluster.json"
+        file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        out = Ganger(capsys, monkeypatch)("why", "job/train", "-n", "team-ml", "-f", str(file)).out
+        return re.sub(r"\n {15,}", " ", out)
+
+    return run
+
+
+def objects_of(name, *without):
+    """Return a saved cluster without the objects of some kinds, or the Events of some reasons."""
+    objects = deepcopy(CASES[name]["items"])
+    return [each for each in objects if each["kind"] not in without and each.get("reason") not in without]
+
+
+def with_refusal(objects, reasons):
+    for each in objects:
+        if each.get("reason") == "NotTriggerScaleUp":
+            each["message"] = f"pod didn't trigger scale-up: {reasons}"
+    return objects
+
+
+def status(*groups):
+    metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system", "uid": "status"}
+    text = json.dumps({"nodeGroups": groups})
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"status": text}}
+
+
+def group(name, ready, target, maximum, scale_up="NoActivity"):
+    counts = {"registered": {"total": ready, "ready": ready}}
+    health = {"nodeCounts": counts, "cloudProviderTarget": target, "minSize": 0, "maxSize": maximum}
+    return {"name": name, "health": health, "scaleUp": {"status": scale_up}}
+
+
+def assert_expected_answer(name, answer):
+    assert [each for each in CASES[name]["must"] if not re.search(each, answer, re.I)] == [], answer
+    assert [each for each in CASES[name]["must_not"] if re.search(each, answer, re.I)] == [], answer
+
+
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("name", CASES)
+def test_recorded_cluster_gets_its_true_cause(why, name):
+    assert_expected_answer(name, why(objects_of(name)))
+
+
+GPU_GROUPS = {
+    "expendable": (0, 0, 8),
+    "from-zero": (0, 4, 8, "InProgress"),
+    "gang-launcher-typo": (4, 4, 8),
+    "gang-one-by-one": (1, 4, 8, "InProgress"),
+    "gang-three-of-four": (3, 3, 3),
+    "tainted-system": (0, 0, 8),
+    "three-of-four": (3, 3, 3),
+    "too-large-selector": (1, 1, 8),
+    "typo": (1, 1, 8),
+}
+
+
+@pytest.mark.slow(one_in=5)
+@pytest.mark.parametrize("name", GPU_GROUPS)
+def test_cause_is_the_same_with_a_status(why, name):
+    added = status(group("system", 1, 1, 3), group("gpu", *GPU_GROUPS[name]))
+    assert_expected_answer(name, why([*objects_of(name), added]))
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("without", ["ConfigMap", "NotTriggerScaleUp", "Event"])
+@pytest.mark.parametrize("name", ["stockout", "never-registers"])
+def test_either_the_status_or_the_refusal_shows_a_failed_scale_up(why, name, without):
+    answer = why(objects_of(name, without))
+    assert_expected_answer(name, answer)
+    assert "maximum" not in answer
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(
+    ("name", "reasons", "groups", "pattern"),
+    [
+        pytest.param(
+            "three-of-four",
+            f"1 {FULL}, 1 {BACKOFF}",
+            [],
+            "failed or timed out; or a node group is at its maximum",
+            id="alternatives",
+        ),
+        pytest.param(
+            "three-of-four",
+            f"1 {FULL}, 1 {BACKOFF}",
+            [group("system", 1, 1, 1), group("gpu", 3, 3, 8, "Backoff")],
+            "no node: the last scale-up of node group gpu failed\n",
+            id="the status decides",
+        ),
+        pytest.param(
+            "three-of-four",
+            f"1 {FULL}, 1 {BACKOFF}",
+            [group("system", 1, 1, 3, "Backoff"), group("gpu", 3, 3, 3)],
+            "no node: node group gpu is at its maximum size of 3\n",
+            id="backoff of another group",
+        ),
+        pytest.param(
+            "stockout",
+            f"1 {FULL}, 1 {BACKOFF}",
+            [group("a", 1, 1, 1), group("b", 0, 0, 8, "Backoff")],
+            "no node: the last scale-up of node group b failed\n",
+            id="names that match no node",
+        ),
+        pytest.param(
+            "stockout",
+            f"1 {FULL}, 1 {BACKOFF}",
+            [group("system", 1, 1, 1), group("gpu", 0, 4, 8, "InProgress")],
+            "grows node group gpu from 0 to 4",
+            id="backoff is over",
+        ),
+        pytest.param("typo", f"2 {FULL}", [], "Would help +correct the selector", id="typo behind a maximum"),
+        pytest.param(
+            "typo",
+            f"1 {FULL}, 2 node(s) didn't match Pod's node affinity/selector",
+            [group("system", 1, 1, 1), group("gpu", 1, 1, 8), group("other", 0, 1, 8, "InProgress")],
+            "Would help +correct the selector",
+            id="another group grows",
+        ),
+        pytest.param(
+            "three-of-four",
+            f"3 Insufficient cpu, 3 Insufficient nvidia.com/gpu, 1 {FULL}",
+            [],
+            "no node: a node group is at its maximum",
+            id="a system group in each zone",
+        ),
+    ],
+)
+def test_reasons_of_other_groups_are_set_aside(why, name, reasons, groups, pattern):
+    objects = with_refusal(objects_of(name, "ConfigMap"), reasons)
+    if groups:
+        objects.append(status(*groups))
+    assert re.search(pattern, why(objects))
+
+
+def test_refusal_without_a_status_is_said_to_lag(why):
+    assert "its Events can lag by 5 minutes" in why(objects_of("max-raised", "ConfigMap"))
+
+
+@pytest.mark.parametrize(("without", "holds"), [((), True), (("TriggeredScaleUp",), False)])
+def test_later_nodes_end_a_refusal_unless_they_were_on_their_way(why, without, holds):
+    objects = objects_of("three-of-four", *without)
+    for each in objects:
+        if each["kind"] == "Node":
+            each["metadata"]["creationTimestamp"] = "2026-12-31T12:20:06Z"
+    assert ("at its maximum" in why(objects)) is holds
+
+
+def test_remedy_names_the_job_of_the_gang_that_has_the_typo(why):
+    answer = why(objects_of("gang-launcher-typo"))
+    assert "template of Job launcher" in answer
+    assert "Job train" not in answer
