@@ -129,7 +129,10 @@ class NodeGroups:
         missed = self._nearest_mismatches(is_last_resort=not left)
         left = [each for each in left if not any(each in one.reasons for one in missed)]
         obstacles = [*map(self._mismatch_obstacle, missed), *self._with_details(left, message)]
-        return _join_alternatives(obstacles or list(reasons))
+        found = _join_alternatives(obstacles or list(reasons))
+        if found and missed and not left and AT_MAXIMUM in reasons:
+            return found._replace(why=f"{found.why}, so a higher maximum size alone would not help")
+        return found
 
     @cached_property
     def _nodes(self) -> dict[_Mismatch, list[NodeFacts]]:
@@ -207,10 +210,9 @@ class NodeGroups:
         if (difference := find_unmet_node_labels(self._shape, nodes)) is None:
             return WRONG_LABELS
         wanted = difference.lacked[0]
-        if meant := difference.correct_typo(wanted):
-            cure = f"select {selector_text((meant,))} instead of {selector_text((wanted,))}"
-            return WRONG_LABELS._replace(remedy=cure)
         values = sorted({each.labels[wanted.key] for each in nodes if wanted.key in each.labels})
+        if meant := difference.correct_typo(wanted):
+            values = [selector_text((meant,))]
         present = f" (nodes have {first_few(values)})" if values else ""
         cure = f"correct the selector {selector_text((wanted,))}{present}, or else add such a node group"
         return WRONG_LABELS._replace(remedy=cure)

@@ -142,6 +142,8 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         is_unanswered = answer.status is Effect.UNKNOWN and answer.is_unmodelled
         if is_unanswered and not is_cure:  # its Pods may not have asked for nodes yet
             return [*others, replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
+        if is_unanswered and who == CLUSTER_AUTOSCALER and _are_new(case, pods):
+            return [*others, _first_answer_finding()]
         return [*others, *(lacks if is_unanswered else ()), answer]
     cures = tuple(replace(each, is_exact_repair=is_cure) for each in answer.remedies)
     resource = next(filter(None, (*absent, *(each.resource for each in lacks))), None)
@@ -227,9 +229,6 @@ def _prediction(
     if not outlook.may_come:
         return None
     is_unanswered = status is Effect.BLOCKS and case.forked_at is None
-    is_new = case.now - min(pod.created_us for pod in pods) < _FIRST_ANSWER_US
-    if who == CLUSTER_AUTOSCALER and is_unanswered and is_new:
-        return _first_answer_finding()
     ask = read_program_log_remedy(case, _component(who), "if no node comes, ")
     return Finding(
         code=Code.SCHEDULING_NODE_COMING,
@@ -260,6 +259,10 @@ def _obstacle_in_status(case: Case, shapes: Iterable[PodShape]) -> ScaleUpObstac
 
     obstacles = (node_groups_for(case.state, shape).obstacle_in_status() for shape in shapes)
     return next(filter(None, obstacles), None)
+
+
+def _are_new(case: Case, pods: Sequence[Pod]) -> bool:
+    return all(case.now - pod.created_us < _FIRST_ANSWER_US for pod in pods)
 
 
 def _first_answer_finding() -> Finding:
