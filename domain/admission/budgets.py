@@ -19,7 +19,7 @@ def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
         errors.append(faults.invalid("spec", spec.dump(), text))
     for field, amount in (("minAvailable", spec.min_available), ("maxUnavailable", spec.max_unavailable)):
         if amount is not None:
-            errors += _int_or_percent_faults(f"spec.{field}", amount)
+            errors += int_or_percent_faults(f"spec.{field}", amount)
     errors += meta.label_selector_faults("spec.selector", spec.selector)
     policy = spec.unhealthy_pod_eviction_policy
     if policy is not None and policy not in _EVICTION_POLICIES:
@@ -37,7 +37,7 @@ def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
     return errors
 
 
-def _int_or_percent_faults(path: str, amount: int | str) -> list[FieldError]:
+def int_or_percent_faults(path: str, amount: int | str) -> list[FieldError]:
     if isinstance(amount, int):
         return [] if amount >= 0 else [faults.below_minimum(path, amount, 0)]
     if re.fullmatch(_PERCENT, amount, re.ASCII) is None:

@@ -246,6 +246,20 @@ def parse_json_value(text: str | bytes, source: str) -> Any:
         raise BadRequest(f"{source}: {error.__cause__ or TOO_DEEP}") from error
 
 
+def check_yaml_object(text: str, source: str) -> None:
+    """Raise BadRequest unless the first YAML document is empty or an object. Its keys may repeat."""
+    content = _to_utf8_bytes(text)
+    _check_yaml_limits(content, source, MAX_YAML_VALUES, _Loader)
+    try:
+        node = next(yaml.compose_all(content, _Loader), None)
+    except yaml.MarkedYAMLError as error:
+        raise _yaml_error_with_hint(content, source, 1, error) from error
+    except yaml.reader.ReaderError as error:
+        raise BadRequest(f"{source}: {error.reason}") from error
+    if node is not None and node.tag != "null" and not isinstance(node, yaml.MappingNode):
+        raise BadRequest(f"{source} must be an object with fields")
+
+
 def needs_yaml_quotes(text: str) -> bool:
     """Whether `text` without quotes may be read as something else than a string."""
     return any(form.match(text) for _, form in _Loader.yaml_implicit_resolvers.get(text[:1], ()))

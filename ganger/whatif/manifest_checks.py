@@ -1,4 +1,4 @@
-"""Refuses the manifests that kubectl or an API server would refuse, before `whatif` judges their Pods."""
+"""Refuses the manifests that kubectl, an API server or an operator would refuse, before `whatif` runs."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -14,6 +14,7 @@ from ganger.domain.workloads.validation.manifest_faults import (
     manifest_faults,
     raise_if_invalid,
 )
+from ganger.domain.workloads.validation.operators.registry import raise_if_operator_refuses
 from ganger.domain.workloads.validation.placeholders import (
     POD_COUNT_FIELDS,
     placeholder_faults,
@@ -37,6 +38,7 @@ def validate_submitted_manifest(
         found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
         raise_if_invalid(manifest, found or _time_zone_faults(manifest), hint)
     raise_if_invalid(manifest, _pod_count_faults(manifest, readers), hint)
+    raise_if_operator_refuses(manifest, is_accepted=is_accepted)
 
 
 def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:

@@ -24,6 +24,7 @@ from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
+from ganger.domain.workloads.validation.operators.registry import operator_doubts
 from ganger.history.lookup.jobs import all_jobs
 from ganger.whatif.controller_objects import needs_change_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork
@@ -273,6 +274,7 @@ def submit_job(
     findings += (each for each in created.findings if each not in findings)
     doubts = (
         *describe_possible_mistakes(written or {}, readers_in(case.state)),
+        *operator_doubts(written or {}),
         created.doubt,
         admitted.doubt,
         *unchecked_job_clauses(case, case_in_fork(fork, ref), written, is_queued=queue is not None),

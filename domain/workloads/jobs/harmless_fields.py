@@ -2,7 +2,8 @@
 
 A field that is listed here covers its subtree, unless its own fields are listed. A field that is neither read
 nor listed gives "cannot tell". So add a field only after reading what its controller does with it. A few
-fields here are read, but from the submitted manifest alone, or as untyped JSON.
+fields here are read, but from the submitted manifest alone, or as untyped JSON. A harmless field can still
+have a value that the operator refuses: `validation/operators/` has such rules.
 
 Checked against the OpenAPI of Kubernetes 1.34, and the CRDs of JobSet 0.12, LeaderWorkerSet 0.10,
 training-operator 1.9, mpi-operator, Kubeflow Trainer 2.0 to 2.3, KubeRay 1.7, spark-operator 2.5,
@@ -109,7 +110,8 @@ _RUNTIME: Final = fields(
 )
 
 _RAY_CLUSTER: Final = fields(
-    "authOptions headServiceAnnotations networkPolicy rayVersion upgradeStrategy",
+    "headServiceAnnotations networkPolicy rayVersion",
+    authOptions=fields("enableK8sTokenAuth mode secretName"),
     autoscalerOptions=fields(
         "args command env envFrom idleTimeoutSeconds image imagePullPolicy securityContext upscalingMode "
         "version volumeMounts"
@@ -121,6 +123,7 @@ _RAY_CLUSTER: Final = fields(
         "enableIngress headService ingressOptions rayStartParams resources serviceType",
         labels=_KEYS,
     ),
+    upgradeStrategy=fields("type"),
     workerGroupSpecs=fields(
         "idleTimeoutSeconds priority rayStartParams resources scaleStrategy", labels=_KEYS
     ),
@@ -144,9 +147,15 @@ SPECS: Final[Mapping[str, Fields]] = {
     ),
     "JobSet.jobset.x-k8s.io": _JOB_SET,
     "LeaderWorkerSet.leaderworkerset.x-k8s.io": fields(
-        "networkConfig rolloutStrategy",
         leaderWorkerTemplate=fields(
-            "persistentVolumeClaimRetentionPolicy restartPolicy subGroupPolicy", volumeClaimTemplates=_CLAIM
+            "restartPolicy",
+            persistentVolumeClaimRetentionPolicy=fields("whenDeleted whenScaled"),
+            subGroupPolicy=fields("subGroupPolicyType subGroupSize"),
+            volumeClaimTemplates=_CLAIM,
+        ),
+        networkConfig=fields("subdomainPolicy"),
+        rolloutStrategy=fields(
+            "type", rollingUpdateConfiguration=fields("maxSurge maxUnavailable partition")
         ),
     ),
     "PyTorchJob.kubeflow.org": fields(
@@ -192,13 +201,15 @@ SPECS: Final[Mapping[str, Fields]] = {
     "RayCluster.ray.io": _RAY_CLUSTER,
     "RayJob.ray.io": fields(
         "backoffLimit deletionStrategy entrypoint entrypointNumCpus jobId metadata preRunningDeadlineSeconds "
-        "runtimeEnvYAML shutdownAfterJobFinishes submitterConfig ttlSecondsAfterFinished",
+        "runtimeEnvYAML shutdownAfterJobFinishes ttlSecondsAfterFinished",
         rayClusterSpec=_RAY_CLUSTER,
+        submitterConfig=fields("backoffLimit"),
     ),
     "RayService.ray.io": fields(
         "deploymentUnhealthySecondThreshold excludeHeadPodFromServeSvc rayClusterDeletionDelaySeconds "
-        "serveConfigV2 serveService serviceUnhealthySecondThreshold upgradeStrategy",
+        "serveConfigV2 serveService serviceUnhealthySecondThreshold",
         rayClusterConfig=_RAY_CLUSTER,
+        upgradeStrategy=fields("clusterUpgradeOptions type"),
     ),
     "SparkApplication.sparkoperator.k8s.io": fields(
         "arguments deps driverIngressOptions driverPodDisruptionBudget failureRetries hadoopConf "

@@ -10,9 +10,10 @@ from ganger.domain.workloads.jobs.reader import FieldPath, PodRole
 _T = TypeVar("_T")
 
 _LARGEST: Final = 2**63 - 1
-_TYPES: Final[Mapping[type, str]] = {
+TYPE_NAMES: Final[Mapping[type, str]] = {
     bool: "true or false",
     int: "a whole number",
+    float: "a number",
     str: "a string",
     list: "a list",
     dict: "an object",
@@ -124,7 +125,7 @@ class ManifestSection(NamedTuple):
     def _typed_field(self, name: str, expected: type[_T]) -> _T | None:
         value = self.fields.get(name)
         if value is not None and type(value) is not expected:
-            raise self.invalid_value_error(name, f"must be {_TYPES[expected]}")
+            raise self.invalid_value_error(name, f"must be {TYPE_NAMES[expected]}")
         return value
 
 

@@ -127,7 +127,7 @@ def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -
             yield f"its unknown field {fault.field} looks like misplaced limits or requests"
         elif not (is_certain or _is_unknown_field(fault)):
             yield f"its Pods are refused unless its operator mends this: {fault}"
-    for path, each in _embedded_objects(manifest):
+    for path, each in embedded_objects(manifest):
         for below, name in misspelled_fields(
             each, _find_declared_fields_of_kind(qualified_kind(each), readers) or {}
         ):
@@ -147,7 +147,7 @@ def unknown_field_warnings(manifest: Mapping[str, Any], readers: _Readers) -> It
 
 def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[FieldPath]:
     """Yield the paths of the Pod templates in a valid job, and in the objects that it wraps."""
-    for path, each in _embedded_objects(manifest):
+    for path, each in embedded_objects(manifest):
         for template in _templates_of_object(each, readers, path):
             yield (*template.path, "spec", "template") if template.is_of_job else template.path
 
@@ -155,7 +155,7 @@ def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterat
 def _faults_with_is_certain_flag(
     manifest: Mapping[str, Any], readers: _Readers
 ) -> Iterator[tuple[FieldError, bool]]:
-    for path, each in _embedded_objects(manifest):
+    for path, each in embedded_objects(manifest):
         if (kind := qualified_kind(each)) in _BUILT_IN and not (path and kind == POD.name):
             yield from ((_prefix_fault_path(path, fault), True) for fault in _built_in_kind_faults(each))
             continue
@@ -197,7 +197,7 @@ def _operator_may_supply_field(fault: FieldError) -> bool:
     return not is_wrong_value and _OPERATOR_SET_FIELDS.search(fault.field) is not None
 
 
-def _embedded_objects(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
+def embedded_objects(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
     """Yield `manifest`, and the whole objects in it, such as the components of an AppWrapper."""
     yield (), manifest
     yield from _find_template_fields(manifest, (), lambda each: {"apiVersion", "kind", "spec"} <= each.keys())

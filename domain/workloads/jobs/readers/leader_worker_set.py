@@ -28,7 +28,7 @@ LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
 _GROUP: Final = "leaderworkerset.sigs.k8s.io/group-index", "{unit}"
 _SIZE: Final = "leaderworkerset.sigs.k8s.io/size"
-_EXCLUSIVE_SUBGROUPS: Final = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"
+EXCLUSIVE_SUBGROUPS: Final = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
 
@@ -67,7 +67,7 @@ class LeaderWorkerSetReader(JobReader):
                 ),
                 status=fields(conditions=CONDITIONS),
             ),
-            annotations=(EXCLUSIVE_GROUPS, _EXCLUSIVE_SUBGROUPS),
+            annotations=(EXCLUSIVE_GROUPS, EXCLUSIVE_SUBGROUPS),
         )
     )
     controller = "lws-controller"
@@ -90,7 +90,7 @@ class LeaderWorkerSetReader(JobReader):
         leader = _with_claims_and_group_size(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
         worker = _with_claims_and_group_size(worker, group, of_workers)
         notes = ManifestSection(manifest).at("metadata", "annotations")
-        by_subgroups = (f"its annotation {_EXCLUSIVE_SUBGROUPS} was not checked",)
+        by_subgroups = (f"its annotation {EXCLUSIVE_SUBGROUPS} was not checked",)
         if topology := notes.text(EXCLUSIVE_GROUPS):
             leader = leader._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", 1, name))
             worker = worker._replace(domains=ExclusivePlacement(topology, _GROUP_KEY, "group", workers, name))
@@ -102,7 +102,7 @@ class LeaderWorkerSetReader(JobReader):
             operator_status=None
             if progressing is None
             else OperatorStatus(OperatorProgress.UNREADY, unready, progressing),
-            unchecked=by_subgroups if _EXCLUSIVE_SUBGROUPS in notes.fields else (),
+            unchecked=by_subgroups if EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
 

@@ -1,0 +1,71 @@
+"""Applies the rules of its operator to a submitted job, and to the jobs that it wraps."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.admission.api_types.go_types import to_plain_json
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.validation.manifest_faults import embedded_objects, raise_if_invalid
+from ganger.domain.workloads.validation.operators import leader_worker_set, ray_cluster, ray_job, ray_service
+from ganger.domain.workloads.validation.operators.field_checks import STRINGS, Schema, schema_faults
+
+
+class _OperatorRules(NamedTuple):
+    """The rules for one kind. The functions get only a job whose fields have the types of the schema."""
+
+    operator: str
+    spec_schema: Schema
+    controller_faults: Callable[[ManifestSection], Faults]
+    doubts: Callable[[ManifestSection], Iterable[str]] | None = None
+    webhook_faults: Callable[[ManifestSection], Faults] | None = None
+
+
+_KUBERAY: Final = "KubeRay 1.7"
+_RULES: Final = {
+    "ray.io/v1/RayCluster": _OperatorRules(
+        _KUBERAY, ray_cluster.SPEC, ray_cluster.controller_faults, ray_cluster.doubts
+    ),
+    "ray.io/v1/RayJob": _OperatorRules(_KUBERAY, ray_job.SPEC, ray_job.controller_faults, ray_cluster.doubts),
+    "ray.io/v1/RayService": _OperatorRules(
+        _KUBERAY, ray_service.SPEC, ray_service.controller_faults, ray_cluster.doubts
+    ),
+    "leaderworkerset.x-k8s.io/v1/LeaderWorkerSet": _OperatorRules(
+        "LeaderWorkerSet 0.10",
+        leader_worker_set.SPEC,
+        leader_worker_set.controller_faults,
+        webhook_faults=leader_worker_set.webhook_faults,
+    ),
+}
+_METADATA: Final[Schema] = {"name": str, "annotations": STRINGS, "labels": STRINGS}
+
+
+def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool) -> None:
+    """Raise BadRequest if a job, whose Pod templates are valid, breaks a rule of its operator.
+
+    If it passed a dry run (`is_accepted`), the cluster's own CRD and webhook have judged it.
+    A dry run asks no controller, and does not judge wrapped jobs.
+    """
+    for job, rules in _jobs_with_rules(manifest):
+        hint = f" (by the rules of {rules.operator})"
+        is_judged = is_accepted and not job.path
+        errors = schema_faults(job.fields, {"metadata": _METADATA, "spec": rules.spec_schema}, job.path)
+        if is_judged:
+            errors = (each for each in errors if each.reason != "FieldValueNotSupported")
+        raise_if_invalid(manifest, errors, hint)
+        raise_if_invalid(manifest, rules.controller_faults(job), hint)
+        if rules.webhook_faults is not None and not is_judged:
+            raise_if_invalid(manifest, rules.webhook_faults(job), hint)
+
+
+def operator_doubts(manifest: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a clause for each value of a validated job that its operator may refuse in some clusters."""
+    for job, rules in _jobs_with_rules(manifest):
+        if rules.doubts is not None:
+            yield from rules.doubts(job)
+
+
+def _jobs_with_rules(manifest: Mapping[str, Any]) -> Iterator[tuple[ManifestSection, _OperatorRules]]:
+    for path, job in embedded_objects(manifest):
+        if (rules := _RULES.get(f"{job.get('apiVersion')}/{job.get('kind')}")) is not None:
+            yield ManifestSection(to_plain_json(job), path), rules
