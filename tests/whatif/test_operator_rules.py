@@ -59,6 +59,7 @@ ROWS = [
     (CLUSTER, {**V2, f"{WORKER}.priority": 0}, {f"{WORKER}.priority": 1}, "rayVersion"),
     (CLUSTER, {f"{WORKER}.template.spec.restartPolicy": "Always"}, V2, "restartPolicy"),
     (CLUSTER, {f"{WORKER}.suspend": True}, SCALED, "suspend"),
+    (CLUSTER, V2, {"spec.autoscalerOptions.volumeMounts": [{"name": "a"}]}, "mountPath"),
     (CLUSTER, V2, V2_VARIABLE, "env[0].name"),
     (CLUSTER, {}, V2_VARIABLE, "env[0].name"),
     (CLUSTER, {**REDIS, NOTES: {"ray.io/ft-enabled": "True"}}, {NOTES: None}, "env[0].name"),
@@ -151,6 +152,12 @@ def test_dry_run_overrules_the_crd_and_the_webhook_but_not_the_controller():
         (JOB, DELETING, True, "RayJob"),
         (CLUSTER, {"spec.networkPolicy": {}}, None, "RayClusterNetworkPolicy"),
         (CLUSTER, {f"{GCS}.backend": "rocksdb"}, None, "GCSFaultToleranceEmbeddedStorage"),
+        (
+            CLUSTER,
+            {**V2, "spec.autoscalerOptions.volumeMounts": [{"name": "a", "mountPath": "/a"}]},
+            None,
+            "mounts",
+        ),
         (LWS, {"spec.rolloutStrategy.rollingUpdate.maxSurge": 1}, None, "rolloutStrategy.rollingUpdate"),
     ],
 )

@@ -215,6 +215,10 @@ def _autoscaler_faults(cluster: ManifestSection) -> Faults:
     container = _head_container(cluster)
     workers = cluster.items_of("workerGroupSpecs")
     yield from _forbid_variables(options, "KUBERAY_GEN_AUTOSCALER_START_CMD", rule="KubeRay sets it")
+    for variable in options.items_of("env"):
+        yield from require_fields(variable, "name")
+    for mount in options.items_of("volumeMounts"):
+        yield from require_fields(mount, "name", "mountPath")
     if not is_autoscaled(cluster):
         if _enables_v2_by_variable(cluster):
             yield from _forbid_variables(
