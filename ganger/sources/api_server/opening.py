@@ -291,11 +291,12 @@ def _yield_then_fetch_autoscaler_status(
         at = moment.at
         yield moment
     try:
-        page = _first_page_if_allowed(client, AUTOSCALER_STATUSES)
+        page = fetch_page(client, AUTOSCALER_STATUSES)
     except RequestRefused as error:
-        tally.notes.append(f"the status of Cluster Autoscaler could not be read: {error}")
+        if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
+            tally.notes.append(f"the status of Cluster Autoscaler could not be read: {error}")
         return
-    for listed in list_all_objects(client, AUTOSCALER_STATUSES, page) if page else ():
+    for listed in list_all_objects(client, AUTOSCALER_STATUSES, page):
         if tally.count_and_check_needed("", listed.seen.kind, listed.name):
             yield TimedObservation(max(at, listed.at), listed.seen, f"configmaps {listed.name}")
 
