@@ -31,7 +31,9 @@ from ganger.domain.workloads.reporters.karpenter import KARPENTER
 
 SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
 """After this time, both autoscalers give up a node that has not registered."""
-SINGLE_ZONE_FLAG: Final = "--single-zone-node-groups"
+SINGLE_ZONE_REMEDY: Final = (
+    "run ganger schedule with --single-zone-node-groups, if the node groups are in one zone"
+)
 
 _ZONE_SUFFIXES: Final = ("/zone", "/zone-id", "/region")
 """The ends of the label keys for which all nodes of a zone have one value."""
@@ -208,6 +210,7 @@ def _hidden_topology(state: State, pods: Sequence[Pod], key: str) -> ScaleUpObst
     stated = {value for each in values for value in each or ()}
     if len(values) == len(stated) == 1:
         return None
+    why = f"it does not see that the gang needs one {key}, and would spread its nodes"
     cure = f"give the Pods a required pod affinity to each other, with the topologyKey {key}"
     if key.endswith(_ZONE_SUFFIXES) and len(stated) <= 1:
         scheduler = pods[0].spec.scheduler
@@ -215,8 +218,8 @@ def _hidden_topology(state: State, pods: Sequence[Pod], key: str) -> ScaleUpObst
             return None
         is_ganger = scheduler in (state.schedules or ("ganger",)) or published_policy(state, scheduler)
         if is_ganger and not values:
-            cure += f"; or, if the node groups are in one zone, run ganger schedule with {SINGLE_ZONE_FLAG}"
-    return ScaleUpObstacle(f"it does not see that the gang needs one {key}, and would spread its nodes", cure)
+            return ScaleUpObstacle(why, cure, other_remedies=(SINGLE_ZONE_REMEDY,))
+    return ScaleUpObstacle(why, cure)
 
 
 def has_single_zone_node_groups(state: State, scheduler: str) -> bool:

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.advising.scheduler_verdicts import find_scheduler_refusal
 from ganger.advising.unread_kinds import unread_kinds_hint
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
@@ -19,6 +20,7 @@ from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
+    SINGLE_ZONE_REMEDY,
     autoscaler_of,
     count_pods_without_room,
     nearest_obstacle,
@@ -28,6 +30,7 @@ from ganger.domain.workloads.controllers.scale_up import (
 from ganger.domain.workloads.jobs.operators import OperatorSignature
 from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT, autoscaler_status
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
     CLUSTER_AUTOSCALER,
     PRIORITY_CUTOFF,
@@ -122,8 +125,10 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         else (Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM, *[Code.SCHEDULING_MINIMUM] * _has_followers(case))
     )
     lacks = [one for one in findings if is_lack_of_nodes(one) or (one.needs_change and one.code in more)]
-    if not lacks or case.state.observed is None or not (who := autoscaler_of((case.original or case).state)):
+    if not lacks or case.state.observed is None:
         return findings
+    if not (who := autoscaler_of((case.original or case).state)):
+        return [_with_zone_cures(case, each) if each is lacks[0] else each for each in findings]
     pods, answer = (
         _pods_without_nodes(case, lacks),
         next((each for each in findings if each.code in _ANSWERS), None),
@@ -152,6 +157,34 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         replace(answer, remedies=cures, resource=resource),
         *(lacks if has_nodes and not absent and answer.is_blocking else ()),
     ]
+
+
+def _with_zone_cures(case: Case, lack: Finding) -> Finding:
+    """Add how a gang that needs one zone can ask for nodes. An autoscaler may show no sign until then."""
+    need = _hidden_need(case, case.job.pending)
+    if need is None or SINGLE_ZONE_REMEDY not in need.other_remedies:
+        return lack
+    cure = f"to ask an autoscaler for nodes, if you have one: {need.remedy}; or {SINGLE_ZONE_REMEDY}"
+    return replace(lack, remedies=(*lack.remedies, *untested_remedy(Fix.SCALE_UP, cure)))
+
+
+def _hidden_need(case: Case, pods: Sequence[Pod]) -> ScaleUpObstacle | None:
+    """Return the need that an autoscaler cannot see. If ganger's settings are unread, its Pods show them."""
+    need = need_hidden_from_autoscaler(case.state, pods)
+    if need is None or SINGLE_ZONE_REMEDY not in need.other_remedies:
+        return need
+    actual = case.original or case
+    if actual.state.schedules or published_policy(actual.state, pods[0].spec.scheduler):
+        return need
+    return None if any(_asks_for_node(actual, pod) for pod in actual.job.pending[:1]) else need
+
+
+def _asks_for_node(case: Case, pod: Pod) -> bool:
+    refusal = find_scheduler_refusal(case.cluster, case.state, pod)
+    return refusal is not None and (refusal.words.subject, refusal.words.reason) == (
+        pod.subject,
+        "Unschedulable",
+    )
 
 
 def _has_followers(case: Case) -> bool:
@@ -197,17 +230,15 @@ def _prediction(
     outlook = max(outlooks, key=lambda each: each.may_come, default=None)
     if outlook is None or (codes == {Code.SCHEDULING_TAINTS} and not outlook.has_pools):
         return coming  # without its pools, new nodes are taken to be like the old ones
-    obstacle = outlook.obstacle or (
-        need_hidden_from_autoscaler(case.state, pods) if outlook.may_come else None
-    )
+    obstacle = outlook.obstacle or (_hidden_need(case, pods) if outlook.may_come else None)
     if obstacle is not None and coming is not None and outlook.may_come:
-        warning = Remedy(kind=Fix.SCALE_UP, phrase=(obstacle.remedy,), is_exact_repair=True)
+        cures = obstacle.remedy, *obstacle.other_remedies
         return replace(
             coming,
             status=Effect.BLOCKS,
             is_unmodelled=True,
             clauses=(*coming.clauses, (f"but {obstacle.why}",)),
-            remedies=(warning,),
+            remedies=tuple(Remedy(kind=Fix.SCALE_UP, phrase=(each,), is_exact_repair=True) for each in cures),
         )
     if coming is not None:
         return coming
