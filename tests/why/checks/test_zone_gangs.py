@@ -30,6 +30,7 @@ def objects(*, setting=None, reason=WITHHELD, key=ZONE, add_on="cluster-autoscal
         }
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("cluster", "cures"),
     [
