@@ -12,6 +12,15 @@ Keep: TypeAlias = Literal["scheduling", "all"]
 """The fields of observed objects that a log stores: those that scheduling reads, or all authored ones."""
 
 
+class UnreadableKind(msgspec.Struct, frozen=True, order=True):
+    """A kind of which the source has objects that could not be read."""
+
+    kind: str
+    """The kind, without its API group."""
+    namespace: str = ""
+    """The namespace of the objects. It is empty if they have none, or if it is not known."""
+
+
 class ReadScope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
     """The limits of what a source has read of its cluster. Resources are named like `jobs.batch`."""
 
@@ -21,10 +30,14 @@ class ReadScope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, r
     """The resources of which ganger has asked an API server for all objects, and has not got them all."""
     namespaces: tuple[str, ...] = ()
     """The namespaces to which the user's right to list Pods is limited."""
+    pods_omitted_in: tuple[str, ...] = ()
+    """The namespaces in which the status of a Job counts more active Pods than the files have."""
     some_namespaces: bool = False
     """Whether the user has chosen to record only some namespaces."""
     unknown: bool = False
     """Whether there may be more limits, which ganger 0.4.0 or older has removed by `--redact`."""
+    unreadable: tuple[UnreadableKind, ...] = ()
+    """The kinds with objects that exist, but could not be read."""
 
     def with_limits_of(self, *others: "ReadScope") -> "ReadScope":
         """Return the scope that has the limits of this scope, and those of all `others`."""
@@ -33,8 +46,10 @@ class ReadScope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, r
             forbidden=tuple(dict.fromkeys(name for each in scopes for name in each.forbidden)),
             incomplete=tuple(dict.fromkeys(name for each in scopes for name in each.incomplete)),
             namespaces=tuple(dict.fromkeys(name for each in scopes for name in each.namespaces)),
+            pods_omitted_in=tuple(sorted({name for each in scopes for name in each.pods_omitted_in})),
             some_namespaces=any(each.some_namespaces for each in scopes),
             unknown=any(each.unknown for each in scopes),
+            unreadable=tuple(sorted({kind for each in scopes for kind in each.unreadable})),
         )
 
 
@@ -80,6 +95,10 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
         """Return a ClusterObserved event if `version` is known and has changed; else none."""
         changed = msgspec.structs.replace(self, minor=version.minor, minor_from=version.evidence)
         return [changed] if version.minor and changed != self else []
+
+    def scope_change_events(self, scope: ReadScope) -> "list[ClusterObserved]":
+        """Return a ClusterObserved event if `scope` has changed; else none."""
+        return [] if scope == self.scope else [msgspec.structs.replace(self, scope=scope)]
 
     def scheduler_change_events(
         self, schedules: tuple[str, ...], *, evicts_others: bool = False

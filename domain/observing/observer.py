@@ -43,6 +43,7 @@ from ganger.domain.log.events import (
     VerdictObserved,
     Wait,
 )
+from ganger.domain.log.observed_events import UnreadableKind
 from ganger.domain.observing.event_slots import is_worth_storing
 from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedGangs
 from ganger.domain.observing.journal import Journal
@@ -224,6 +225,15 @@ class Observer:
         if self._unread.get(name) != digest:
             self._unread[name] = digest
             yield NotUnderstood(kind=seen.kind, key=key, error=text)
+
+    def unreadable_kinds(self) -> tuple[UnreadableKind, ...]:
+        """Return the kinds of the existing objects that the log lacks, since they cannot be read."""
+        kinds = {
+            UnreadableKind(kind, key.rpartition("/")[0])
+            for api_group, kind, key in self._unread
+            if (kind, key) not in self._known and (api_group, kind) not in EVENTS
+        }
+        return tuple(sorted(kinds))
 
     def known_keys(self, api_group: str, kind: str) -> Iterator[str]:
         """The keys of the objects of a kind that are remembered; some of them twice."""

@@ -24,6 +24,7 @@ from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.observed_events import UnreadableKind
 from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
@@ -281,6 +282,11 @@ class Redactor:
             forbidden=tuple(map(self._redact_resource, scope.forbidden)),
             incomplete=tuple(map(self._redact_resource, scope.incomplete)),
             namespaces=tuple(map(self.name, scope.namespaces)),
+            pods_omitted_in=tuple(map(self.name, scope.pods_omitted_in)),
+            unreadable=tuple(
+                UnreadableKind(self._redact_kind(each.kind), each.namespace and self.name(each.namespace))
+                for each in scope.unreadable
+            ),
         )
 
     def _redact_resource(self, resource: str) -> str:

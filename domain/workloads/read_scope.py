@@ -6,14 +6,17 @@ Answers depend only on the value `ReadScope`. The sentences in `lacks` are for p
 from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Final
 
-from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, Kind
+from ganger.domain.kube.kinds import CLAIM_KINDS, NAMESPACE, NODE, POD, Kind
+from ganger.domain.kube.wording import plural
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.state import State
 
 ASK_A_SERVER: Final = "ask your cluster's ganger server with --server URL"
+DUMP_COMMAND: Final = "ganger dump -o dump.json"
 
+_USERS_OF_CAPACITY: Final = (POD.name, "ResourceClaim", "Workload")
 _RULE: Final = "Missing in a ClusterRole: `list` on "
 _BY_KUBECTL: Final = "the user who saved the objects may not list "
 
@@ -65,6 +68,33 @@ def is_listing_forbidden(state: State, kind: Kind) -> bool:
     return kind.resource in forbidden or kind.plural in forbidden
 
 
+def unreadable_kinds(state: State, namespace: str = "") -> list[str]:
+    """Return the kinds with unreadable objects that are cluster-wide, or in `namespace` (empty: in any)."""
+    entries = scope_of(state).unreadable
+    return sorted({each.kind for each in entries if not namespace or each.namespace in ("", namespace)})
+
+
+def has_unreadable(state: State, kind: str, namespace: str = "") -> bool:
+    scope = state.observed and state.observed.scope
+    return bool(scope and scope.unreadable) and kind in unreadable_kinds(state, namespace)
+
+
+def unreadable_kinds_affecting(state: State, namespace: str) -> list[str]:
+    """Return the unreadable kinds of a namespace, and those that may use nodes or quota elsewhere."""
+    own = unreadable_kinds(state, namespace)
+    return [kind for kind in unreadable_kinds(state) if kind in own or kind in _USERS_OF_CAPACITY]
+
+
+def describe_unreadable(kinds: Sequence[str]) -> str:
+    return f"some {' and '.join(map(plural, kinds))} could not be read"
+
+
+def may_be_excerpt(state: State) -> bool:
+    """Return True for files with objects of the user's choice. A whole dump has the Namespaces."""
+    is_saved = state.observed is not None and state.observed.source == "objects"
+    return is_saved and not state.other_objects.get(NAMESPACE.name) and not _has_listed_from_server(state)
+
+
 def readable_namespaces(state: State) -> set[str]:
     """Return the namespaces to which the user's right to list Pods is limited; empty if all or none."""
     return set(scope_of(state).namespaces)
@@ -114,7 +144,7 @@ def has_listed_all(state: State, kind: Kind) -> bool:
     if observed is None or not (observed.source == "api" or _has_listed_from_server(state)):
         return False
     scope = scope_of(state)
-    return not scope.unknown and kind.resource not in scope.incomplete
+    return not (scope.unknown or kind.resource in scope.incomplete or has_unreadable(state, kind.name))
 
 
 def may_lack_crd(state: State, kind: Kind) -> bool:

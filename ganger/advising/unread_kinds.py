@@ -1,15 +1,22 @@
 """The kinds about volumes and devices that were not read, and how to get them."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final
 
+from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import NODE, RESOURCE_CLAIM, RESOURCE_SLICE, Kind
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
 from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.domain.workloads.read_scope import forbidden_resources, is_listing_forbidden
+from ganger.domain.workloads.read_scope import (
+    describe_unreadable,
+    forbidden_resources,
+    is_listing_forbidden,
+    unreadable_kinds,
+)
 
 _IF_STARTED: Final = ", unless it has only just started"
 
@@ -55,6 +62,17 @@ def find_forbidden_kind(state: State, word: str) -> Kind | None:
         if normalize_kind(plural) == word:
             return Kind(name=word, group=group, versions=(), plural=plural)
     return None
+
+
+@contextmanager
+def doubting_not_found(state: State, namespace: str) -> Iterator[None]:
+    """Add to a NotFound in the block that the object may be unreadable. An empty `namespace` means any."""
+    try:
+        yield
+    except NotFound as error:
+        if kinds := unreadable_kinds(state, namespace):
+            raise NotFound(f"{error}. It may exist, since {describe_unreadable(kinds)}") from error
+        raise
 
 
 def _kubectl_get_clause(kinds: Iterable[Kind]) -> str:

@@ -54,16 +54,19 @@ def find_job_or_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
     """Resolve the name that the user typed to a job, or else to the kind and key of another object."""
+    from ganger.advising.unread_kinds import doubting_not_found
     from ganger.history.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
     if parts.kind is not None and _find_non_job_kind(parts.kind) is not None:
-        return find_object_or_its_gang(cluster, words, namespace, position, only=only)
+        with doubting_not_found(cluster.state, ""):
+            return find_object_or_its_gang(cluster, words, namespace, position, only=only)
     only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
     finder = JobFinder(cluster, state, namespace, only=only)
-    match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
+    with doubting_not_found(state, namespace if only else ""):
+        match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
     if not isinstance(match, Ref):
         return _pick_and_print_first_match(cluster, state, name, match)
     if parts.kind is None or match.key != f"{namespace}/{name}":

@@ -11,17 +11,21 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
 from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.observing.journal import Journal, JournaledDict
 from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_observation
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.read_scope import scope_of
 from ganger.record.arrivals import Scope
 from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.recorder_pages import RecorderResumeState
@@ -129,6 +133,7 @@ class RecordWriter:
                 )
                 payloads += reconciled(observed)
                 writers |= find_writers(seen, payloads, starts[-1])
+            payloads += self._unreadable_kinds_events(observer, facts)
             try:
                 return self._commit(memory, payloads, writers, versions, now, listing=listing)
             except Unfoldable as fault:
@@ -156,6 +161,16 @@ class RecordWriter:
         except BaseException:
             self._unlisted.update(gone)  # for the next call
             raise
+
+    def _unreadable_kinds_events(self, observer: Observer, facts: Sequence[Payload]) -> list[ClusterObserved]:
+        """Return a ClusterObserved event, to follow `facts`, if the unreadable kinds have changed."""
+        state = self._cluster.state
+        unreadable = observer.unreadable_kinds()
+        if state.observed is None or unreadable == scope_of(state).unreadable:
+            return []
+        newest = next((each for each in reversed(facts) if isinstance(each, ClusterObserved)), state.observed)
+        scope = stated_scope(newest.scope, newest.lacks)
+        return newest.scope_change_events(replace(scope, unreadable=unreadable))
 
     def _write_first_event(self, first: ClusterObserved) -> bool:
         """Write `first` if the log is empty; return whether it was."""

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, PodAdded
+from ganger.domain.log.observed_events import UnreadableKind
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing import journal
 from ganger.domain.observing.journal import Journal
@@ -229,10 +230,12 @@ def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
 
     monkeypatch.setitem(reducer.REDUCERS, PodAdded, with_defect)
     batch = [*_pods("a/p", "a/p"), seen(bad), *_pods("a/q")]
-    events = event_keys(writer_of(log).write(batch, {}))
-    assert [each.split()[0] for each in events] == ["PodAdded", "NotUnderstood", "PodAdded"]
+    *events, limited = writer_of(log).write(batch, {})
+    assert [each.split()[0] for each in event_keys(events)] == ["PodAdded", "NotUnderstood", "PodAdded"]
+    assert limited.payload.scope.unreadable == (UnreadableKind("Pod", "a"),)
     assert writer_of(log).write(batch, {}) == []
-    assert event_keys(writer_of(log).write(_pods("a/bad"), {})) == ["PodAdded a/bad"]
+    *events, whole = writer_of(log).write(_pods("a/bad"), {})
+    assert (event_keys(events), whole.payload.scope.unreadable) == (["PodAdded a/bad"], ())
 
 
 def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(

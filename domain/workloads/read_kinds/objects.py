@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_scope import has_unreadable
 from ganger.domain.workloads.trimming.declaration import ReadKind
 
 
@@ -26,6 +27,8 @@ def is_kind_read(state: State, kind: ReadKind, namespace: str = "") -> bool:
     For a dump, one object of the kind is proof enough. For an audit log it is not, since that has only the
     objects that changed while it was written.
     """
+    if has_unreadable(state, kind.kind.name, namespace):
+        return False
     if (kind.name, "") in state.listed or (kind.name, namespace) in state.listed:
         return True
     if namespace and any(name == kind.name for name, _ in state.listed):

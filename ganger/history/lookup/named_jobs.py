@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from itertools import islice
 from typing import TypeAlias
 
-from ganger.advising.unread_kinds import describe_missing_rbac_rule, find_forbidden_kind
+from ganger.advising.unread_kinds import describe_missing_rbac_rule, doubting_not_found, find_forbidden_kind
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
@@ -86,7 +86,8 @@ class JobFinder:
             if not is_workload_kind(kind):
                 kind_named(kind)
             text = f'{kind} "{name}" not found in namespace {self._namespace}, and no Pod belongs to it'
-            raise with_date_of_cut(self._cluster.log, NotFound(text, name=name, kind=kind)) from None
+            with doubting_not_found(self._state, self._namespace):
+                raise with_date_of_cut(self._cluster.log, NotFound(text, name=name, kind=kind)) from None
 
     def find_of_any_kind(self, text: str) -> NameMatch:
         """Return the job, or the Pods and groups, whose name equals or contains `text`.

@@ -10,7 +10,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.observed_events import ReadScope
+from ganger.domain.log.observed_events import ReadScope, UnreadableKind
 from ganger.domain.observing.event_slots import may_be_worth_storing
 from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.observing.resized_pods import SizedPod
@@ -35,7 +35,12 @@ from ganger.domain.workloads.trimming.declaration import (
     fields,
     fields_of_struct,
 )
-from ganger.domain.workloads.trimming.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, decode_as
+from ganger.domain.workloads.trimming.observed_manifests import (
+    GROUP_KINDS,
+    WHOLE_FIELDS,
+    best_effort_object_key,
+    decode_as,
+)
 from ganger.domain.workloads.trimming.trimmed_objects import (
     RETAINED_ANNOTATIONS,
     TrimmedCondition,
@@ -75,6 +80,9 @@ def write_dump(
                     texts[name] = msgspec.json.encode(part)
             except PARSE_ERRORS as error:
                 lacks.append(f"{name} could not be read: {error}")
+                if (moment.seen.api_group, kind) not in EVENTS:
+                    namespace = best_effort_object_key(moment.seen.object).rpartition("/")[0]
+                    scope = scope.with_limits_of(ReadScope(unreadable=(UnreadableKind(kind, namespace),)))
                 if known := SCHEDULING_KINDS_BY_NAME.get((moment.seen.api_group, kind)):
                     scope = scope.with_limits_of(ReadScope(incomplete=(known.resource,)))
         saved += Counter({kind: len(texts)})

@@ -6,7 +6,7 @@ any length. Lists are one moment of a cluster, and have a limit.
 
 import re
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
@@ -50,7 +50,7 @@ from ganger.sources.saved.dumps import infer_no_device_class_exists, kinds_liste
 from ganger.sources.saved.limits import MOST_OF_OBJECT
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages, release_mapped_pages
 from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, diagnose_file_without_objects
-from ganger.sources.saved.objects import SavedObject
+from ganger.sources.saved.objects import MASK, SavedObject
 from ganger.sources.saved.reader import SavedFile, SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_archive, read_universal_lines
@@ -77,13 +77,16 @@ class _Times(msgspec.Struct, rename="camel"):
     last_transition_time: Any = None
 
 
-class _Status(msgspec.Struct):
+class _Status(msgspec.Struct, omit_defaults=True):
+    active: Any = None
     conditions: list[_Times] | None = None
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
     name: str
     creation_timestamp: Any = None
+    generation: int | None = None
+    """Some tools write each number like `1.0`. Such an object fails here, and is then decoded in full."""
     namespace: str | None = None
     resource_version: Any = None
 
@@ -245,6 +248,8 @@ class ObservationSource:
     """The minor version that an API server has named."""
     if_empty: str = "the cluster has no Node, Pod or PodGroup"
     scope: ReadScope = FULL_SCOPE
+    active_pods: Mapping[str, int] = field(default_factory=dict)
+    """The `status.active` of each Job, by key, in files that the user has saved."""
 
 
 class _Fields(msgspec.Struct):
@@ -433,6 +438,7 @@ def _object_list_source(
     """Return saved objects as one snapshot, dated by the newest timestamp among them."""
     observations: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
+    active_pods: dict[str, int] = {}
     times: set[str] = set()
     undeclared: list[tuple[ObjectName, ListedObject]] = []
 
@@ -455,6 +461,8 @@ def _object_list_source(
                 )
 
     for listed, (api_group, kind, key) in iter_releasing_mapped_pages(objects_without_declarations()):
+        if MASK in key and is_needed_kind(api_group, kind):
+            saved.add_masked_name(kind, key, listed.place.partition(", document ")[0])
         times.update(_timestamps_in(listed.heading))
         if key.startswith("/") and (
             is_needed_kind(api_group, kind)
@@ -463,6 +471,10 @@ def _object_list_source(
         ):
             listed = with_default_namespace(listed, namespace)
             _, _, key = _group_kind_and_key(listed.heading, listed.place)
+        if kind == "Job":
+            match listed.heading:
+                case {"status": {"active": int(active)}}:
+                    active_pods[key] = active
         if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
             undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:
@@ -499,6 +511,7 @@ def _object_list_source(
         listed=list(dict.fromkeys(asked_for)),
         minor=max((each.minor_version for each in dumps), default=0),
         if_empty=if_empty,
+        active_pods={} if dumps else active_pods,
         scope=saved.scope.with_limits_of(*(stated_scope(each.scope, each.lacks) for each in dumps)),
     )
 

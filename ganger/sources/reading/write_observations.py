@@ -1,6 +1,7 @@
 """Writes what is observed of a cluster into its log."""
 
 import heapq
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, groupby, islice
@@ -12,13 +13,15 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
-from ganger.domain.log.observed_events import FULL_SCOPE
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
 from ganger.domain.observing.observed_writers import find_writers
 from ganger.domain.observing.observer import Observer
 from ganger.domain.observing.version_inference import VersionInference
+from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.needed_kinds import kind_read_order
+from ganger.domain.workloads.read_scope import scope_of
 from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.domain.workloads.user_job_kinds import job_kind_events
 from ganger.sources.reading.files import ObservationSource, TimedObservation
@@ -30,6 +33,9 @@ from ganger.worker.cluster import Cluster
 
 BATCH_SIZE: Final = 1000
 """Observations of one moment that are written as one batch."""
+
+_NAME_KEPT_IN_PODS: Final = 50
+"""A Pod's name has at least so many characters of its Job's name, before the index and the suffix."""
 
 
 def write_sources_to_log(
@@ -77,12 +83,33 @@ def write_sources_to_log(
                 if has_changes:
                     writers |= find_writers(moment.seen, payloads, start)
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
+            if unread:
+                limits = ReadScope(unreadable=observer.unreadable_kinds())
+                rescoped = observed.scope_change_events(scope.with_limits_of(limits))
+                observed = rescoped[0] if rescoped else observed
+                payloads += rescoped
             if payloads:
                 cluster.append_observed(payloads, writers=writers)
             on_progress(done := done + len(part))
+    if not has_changes and (omitted := _namespaces_with_omitted_pods(cluster.state, sources)):
+        scope = scope_of(cluster.state).with_limits_of(ReadScope(pods_omitted_in=omitted))
+        cluster.append_observed(observed.scope_change_events(scope))
     if listed := [fact for source in sources for fact in source.listed]:
         cluster.append_observed(listed)
     return unread
+
+
+def _namespaces_with_omitted_pods(state: State, sources: Sequence[ObservationSource]) -> tuple[str, ...]:
+    """Return the namespaces of the Jobs that count more active Pods than there are Pods named like them."""
+    active_pods = {key: count for source in sources for key, count in source.active_pods.items()}
+    pods = sorted(state.pods) if active_pods else []
+    namespaces = set()
+    for key, active in active_pods.items():
+        namespace, _, name = key.partition("/")
+        prefix = f"{namespace}/{name[:_NAME_KEPT_IN_PODS]}"
+        if bisect_left(pods, f"{prefix}~") - bisect_left(pods, prefix) < active:
+            namespaces.add(namespace)
+    return tuple(sorted(namespaces))
 
 
 def _merge_by_time(sources: Sequence[ObservationSource]) -> Iterator[TimedObservation]:

@@ -21,6 +21,12 @@ from ganger.sources.saved.parts import TextPart
 from ganger.store.errors import TooLarge
 
 LIST: Final = "List"
+MASK: Final = "***"
+"""Begins a redacted value. Source: troubleshoot.sh, pkg/redact: `***HIDDEN***` and `***TOKEN_…***`."""
+
+_MASK_AS_WORD: Final = "\ue000**"
+"""Stands for MASK while YAML is parsed, in which `*` begins an alias. U+E000 is for private use."""
+
 _PLACE: Final = re.compile(r"(?:, document \d+)?(?:, line (\d+))?")
 
 
@@ -121,12 +127,22 @@ def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, 
     from ganger.domain.admission.documents import read_documents  # it loads yaml
 
     try:
-        return [document.value for document in read_documents(text, "")]
+        parsable = text.replace(MASK.encode(), _MASK_AS_WORD.encode())
+        values = [document.value for document in read_documents(parsable, "")]
+        return values if parsable == text else list(map(_restore_masks, values))
     except BadRequest as error:
         place = _PLACE.match(str(error))
         assert place is not None
         line = "" if place[1] is None else f", line {part.line + int(place[1]) - 1}"
         raise BadRequest(f"{source}, document {part.index}{line}{str(error)[place.end() :]}") from error
+
+
+def _restore_masks(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {_restore_masks(key): _restore_masks(each) for key, each in value.items()}
+    if isinstance(value, list):
+        return list(map(_restore_masks, value))
+    return value.replace(_MASK_AS_WORD, MASK) if isinstance(value, str) else value
 
 
 def type_meta_of_items(api_version: Any, kind_of_list: Any) -> dict[str, Any]:

@@ -5,6 +5,7 @@ beyond a limit is refused early. The second hands out the objects one by one, an
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
@@ -15,7 +16,7 @@ from typing import IO, Any, BinaryIO, Final, cast
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.kube.wording import count_noun, first_few
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
+from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope, UnreadableKind
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
@@ -61,6 +62,9 @@ class SavedFile:
         for document in self.documents:
             yield from document
 
+    def is_redacted(self) -> bool:
+        return any(self.content.find(mask) >= 0 for mask in (b"***HIDDEN***", b"***TOKEN_"))
+
     def max_value_count(self) -> int:
         """Estimate an upper bound on the file's values (ignoring YAML aliases) by counting separators."""
         of_json = (b",", b"[", b"{")
@@ -79,6 +83,20 @@ class SavedFiles:
     lacks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     scope: ReadScope = FULL_SCOPE
+    _masked_names: Counter[tuple[str, str, str]] = field(default_factory=Counter)
+
+    def add_unreadable(self, sentence: str, kinds: Iterable[UnreadableKind]) -> None:
+        self.lacks.append(sentence)
+        needed = tuple(each for each in kinds if each.kind != EVENT.name)
+        self.scope = self.scope.with_limits_of(ReadScope(unreadable=needed))
+
+    def add_masked_name(self, kind: str, key: str, file_name: str) -> None:
+        """Count an object with a redacted name. Of several objects with one name, only one is read."""
+        self._masked_names[kind, key, file_name] += 1
+        if self._masked_names[kind, key, file_name] == 2:
+            namespace, _, name = key.partition("/")
+            sentence = f"{file_name}: more than one {kind} has the redacted name {name}, so only one was read"
+            self.add_unreadable(sentence, [UnreadableKind(kind, namespace)])
 
     def add_forbidden_kinds(self, forbidden: Iterable[tuple[str, str]]) -> None:
         for plural, sentence in forbidden:
@@ -87,15 +105,28 @@ class SavedFiles:
 
     @contextmanager
     def skip_errors_if_unneeded(self, file: SavedFile, asked: str) -> Iterator[None]:
-        """Turn an error in a bundle's file into a warning, unless the file may have needed objects."""
+        """Turn an error in a bundle's file into a warning, unless the file may have needed objects.
+
+        A file that a redactor has broken is always a warning, since saving it again would not help.
+        """
         try:
             yield
         except TooLarge:
             raise
         except GangerError as error:
-            if not file.path or may_contain_needed_objects(file.path, file.content, asked):
+            if not file.path:
                 raise
-            self.lacks.append(f"a file cannot be read, so objects may be missing: {error}")
+            kinds = kinds_in_file(file.path, file.content)
+            if any(_is_essential(each.kind, asked) for each in kinds) and not file.is_redacted():
+                raise
+            self.add_unreadable(
+                f"a file cannot be read, so objects may be missing: {error}",
+                (
+                    each
+                    for each in kinds
+                    if each.kind in KIND_NAMES.values() or _is_essential(each.kind, asked)
+                ),
+            )
 
 
 def is_folder_or_archive(path: Path) -> bool:
@@ -175,7 +206,7 @@ class _FileCollector:
         if is_cluster_info_file_name(path):
             self._saved.lacks.append(CLUSTER_INFO_NOTE)
         if is_troubleshoot_errors_file(path):
-            self._saved.add_forbidden_kinds(find_forbidden_kinds(content[: 1 << 20].decode(errors="replace")))
+            self._add_collector_errors(name, path, content[: 1 << 20].decode(errors="replace"))
         elif not self._only_scheduling or mentions_needed_kind(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
@@ -195,12 +226,23 @@ class _FileCollector:
         for file in saved.files:
             with saved.skip_errors_if_unneeded(file, self._asked) if self._only_scheduling else nullcontext():
                 self._split_file_into_documents(file)
+        if redacted := [file.path for file in saved.files if file.path and file.is_redacted()]:
+            saved.notes.append(
+                f"{self._name} has redacted values, which are read as text: {first_few(redacted)}"
+            )
         if self._others and self._only_scheduling:
             saved.notes.append(
                 f"{self._name}: passed over {count_noun(self._others, 'file')} of other content"
             )
         saved.lacks = list(dict.fromkeys(saved.lacks))
         return saved
+
+    def _add_collector_errors(self, name: str, path: str, errors: str) -> None:
+        forbidden = list(find_forbidden_kinds(errors))
+        self._saved.add_forbidden_kinds(forbidden)
+        has_failed = '"' in errors and not forbidden and "could not find the requested resource" not in errors
+        if has_failed and (kinds := kinds_in_file(path.replace("-errors.json", ".json"), b"")):
+            self._saved.add_unreadable(f"objects may be missing, since {name} reports an error", kinds)
 
     def _read_text(self, file: IO[bytes]) -> Text:
         with as_utf8_stream(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
@@ -222,12 +264,20 @@ class _FileCollector:
         if not file.path and is_cluster_info_output(file.content, len(file.parts)):
             self._saved.lacks.append(CLUSTER_INFO_NOTE)
         if file.path and self._only_scheduling and not file.parts and not file.messages:
-            self._saved.lacks.append(f"{file.name} is empty, so the command that wrote it may have failed")
+            self._saved.add_unreadable(
+                f"{file.name} is empty, so the command that wrote it may have failed",
+                kinds_in_file(file.path, b""),
+            )
         for message in dict.fromkeys(file.messages):
             if forbidden := list(find_forbidden_kinds(message)):
                 self._saved.add_forbidden_kinds(forbidden)
             elif is_kubectl_error_message(message):
-                self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
+                kinds = (
+                    [] if "have a resource type" in message else kinds_in_file(file.path or file.name, b"")
+                )
+                self._saved.add_unreadable(
+                    f"{file.name} may lack objects, since kubectl said: {message}", kinds
+                )
             else:
                 self._saved.notes.append(f"{file.name}: kubectl said: {message}")
 
@@ -259,6 +309,8 @@ _NAMES: Final = "|".join(KIND_NAMES.values()).encode()
 _KIND_IS: Final = rb"""kind["']?\s{0,9}:\s{0,9}["']?"""
 _NAMES_A_KIND: Final = re.compile(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, _NAMES))
 _RESOURCE: Final = re.compile(r"(?:^|/)cluster-resources/([a-z-]+)(?:/[^/]+)?(?<!-errors)\.json$")
+_KIND_LINE: Final = rb'(?m)^([ \t-]{0,99})"?%b(\w+)' % _KIND_IS
+_NAMESPACE_IN_PATH: Final = r"cluster-resources/(?:[^/]+/){1,2}([^/.]+)\.\w+$|(?:^|/)namespaces/([^/]+)/"
 _BY_FILE: Final = {kind.plural: kind for kind in (*KINDS, EVENT, *BUILT_IN)}
 _SHORT: Final = {
     "pvs": "persistentvolumes",
@@ -294,18 +346,31 @@ def mentions_needed_kind(path: str, content: Text, asked: str = "") -> bool:
     )
 
 
-def may_contain_needed_objects(path: str, content: Text, asked: str) -> bool:
-    """Whether a file may contain scheduling objects, or jobs of the `asked` kind (empty: any job kind).
-
-    The file's kind is inferred from its path if possible, else from the `kind:` fields in its text.
-    """
+def kinds_in_file(path: str, content: Text) -> list[UnreadableKind]:
+    """Infer the kinds of an unreadable file from its path, or else from its outermost `kind:` fields."""
     folder, _, name = path.rpartition("/")
     words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
     kind = type_meta_from_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
-    jobs = [normalize_kind(asked)] if asked else [each.declared.kind.name for each in READERS]
-    needed = "|".join(map(re.escape, [*(each.name for each in KINDS), *jobs])).encode()
-    text = content if kind is None else f"kind: {kind}".encode()
-    return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None
+    place = re.search(_NAMESPACE_IN_PATH, path)
+    namespace = (place[1] or place[2]) if place else ""
+    return [UnreadableKind(each, namespace) for each in ([kind] if kind else _outermost_kinds(content))]
+
+
+def _outermost_kinds(content: Text) -> list[str]:
+    """Return the kinds that a text names, without those that are indented like an owner reference."""
+    lines = {(len(each[1]), each[2]) for each in re.finditer(_KIND_LINE, content) if each[2] != b"List"}
+    if lines:
+        deepest = max(min(indent for indent, _ in lines), len("- "))
+        kinds = {kind for indent, kind in lines if indent <= deepest}
+    else:
+        kinds = set(re.findall(rb"%b(\w+)" % _KIND_IS, content))
+    return sorted(kind.decode().removesuffix("List") for kind in kinds)
+
+
+def _is_essential(kind: str, asked: str) -> bool:
+    """Return True if scheduling reads `kind`, or if it is the `asked` kind of job (empty: any)."""
+    jobs = [normalize_kind(asked)] if asked else [each.declared.kind.name.lower() for each in READERS]
+    return kind.lower() in jobs or any(each.name == kind for each in KINDS)
 
 
 def is_troubleshoot_errors_file(path: str) -> bool:

@@ -52,8 +52,8 @@ def objects_in_yaml(
                     yield SavedObject(quick[0], kind, source, part, quick[1])
                     done += 1
                     continue
-                for item in read_documents(text, ""):
-                    yield SavedObject(item.value, kind, source, part)
+                for item in parse_documents(text, source, part):
+                    yield SavedObject(item, kind, source, part)
                     done += 1
         except BadRequest:  # an alias of another item, or an error: the whole document shows which
             yield from islice(_parse_whole_document(content, part, source), done, None)

@@ -52,6 +52,8 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Sc
         if over := first_finding_with_code(findings, *GANG_QUEUE_CODES):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.facts))
+    if first_finding_with_code(findings, Code.CONTROLLER_PODS_NOT_READ):
+        status = replace(status, quorum=None)  # its members cannot be counted
     status = _with_shortage_as_cause(status, findings)
     return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption_note(unit, status)
 

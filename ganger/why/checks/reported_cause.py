@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_scope import is_listing_forbidden
+from ganger.domain.workloads.read_scope import DUMP_COMMAND, is_listing_forbidden, may_be_excerpt
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduler_messages import unmodelled_scheduler_message
@@ -35,6 +35,9 @@ _NEXT_STEPS: Final = {
     CauseKind.CORDONS: "ask your administrator why the nodes are cordoned",
 }
 """The first cause that a scheduler names gives the step. Most clusters have taints and cordons."""
+_PARTLY_READ: Final = (Code.CONTROLLER_OWNER_UNKNOWN, Code.CONTROLLER_PODS_NOT_READ)
+"""The doubts about the rest of a job, which do not hide what is reported about its known Pods."""
+
 _POD_SLOTS_STEP: Final = "remove Pods that are not needed, or ask your administrator for more Pod slots"
 
 
@@ -54,6 +57,10 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         or (_quoted_warning_finding(case, doubt) if doubt is findings[0] else None)
     ) is None:
         return list(findings)
+    if may_be_excerpt(case.state) and any(each.code in _PARTLY_READ for each in others):
+        phrase = ("save the rest of the job and the cluster, and ask again",)
+        save = Remedy(kind=Fix.NEXT_STEP, phrase=phrase, commands=(DUMP_COMMAND,))
+        reported = replace(reported, remedies=(*reported.remedies, save))
     if doubt.topic is Topic.NO_CAUSE:
         return [reported, *others]
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
@@ -106,6 +113,8 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
     controller.
     """
     for each in findings:
+        if each.code in _PARTLY_READ and any(other.said for other in findings if other is not each):
+            return _main_unknown_finding([other for other in findings if other is not each])
         is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
         if each.status is Effect.UNKNOWN and (each is findings[0] or (is_unread and each.said)):
             return each

@@ -18,7 +18,7 @@ from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_scope import is_listing_forbidden
+from ganger.domain.workloads.read_scope import has_unreadable, is_listing_forbidden, may_be_excerpt, scope_of
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import may_have_equal_jobs, pods_in_attempt_order, representative_case
 from ganger.why.checks.check import Check
@@ -58,6 +58,10 @@ def findings_of(case: Case) -> list[Finding]:
             each for each in findings if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN)
         )
         return [*doubts, _pods_not_read_finding(case), *sort_headline_first([*ahead, *unread])]
+    if case.forked_at is None and _may_lack_objects(case, findings):
+        from ganger.why.checks.incomplete_input import without_unproven_absences
+
+        findings = without_unproven_absences(case, findings)
     is_explained = any(
         each.is_blocking or each.not_judged or each.doubts_start or each.code == Code.SCHEDULING_NODE_COMING
         for each in findings
@@ -82,6 +86,14 @@ def _with_autoscaler(case: Case, findings: Sequence[Finding]) -> Sequence[Findin
     return with_autoscaler_in_mind(case, findings)
 
 
+def _may_lack_objects(case: Case, findings: Sequence[Finding]) -> bool:
+    """Return True if objects were unreadable, or if Pods are missing from a file that may omit them."""
+    codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.SCHEDULING_MINIMUM)
+    lacks_pods = any(each.code in codes for each in findings)
+    scope = scope_of(case.state)
+    return bool(scope.unreadable or (lacks_pods and (scope.pods_omitted_in or may_be_excerpt(case.state))))
+
+
 def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Finding]:
     """Drop the scheduling findings of a worker whose leader has ended for good: it needs no node."""
     if any((each.code, each.status) == (Code.STARTUP_LEADER_ENDED, Effect.BLOCKS) for each in findings):
@@ -93,6 +105,8 @@ def _depends_on_unread_pods(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if no Pod was read, and only their absence suggests that the job has not started."""
     if case.forked_at is not None or is_pod_list_trustworthy(case.cluster, case.state):
         return False
+    if has_unreadable(case.state, POD.name, case.ref.namespace):
+        return False  # `without_unproven_absences` decides
     is_certain = any(
         each.is_blocking and (each.said or not _is_about_missing_pods(each)) for each in findings
     )

@@ -39,6 +39,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return not ended.is_blocking
     if runs_under_other_controller(case):
         return True
+    if job.pending and any(each.code == Code.CONTROLLER_PODS_NOT_READ for each in findings):
+        return False
     if any(each.code in _CANNOT_TELL for each in findings) or any(one.violates_job_kind for one in job.parts):
         return None
     blocking = {finding.stage for finding in findings if finding.is_blocking}

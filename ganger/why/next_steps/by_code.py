@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
@@ -109,7 +109,10 @@ def next_step_for(case: Case, finding: Finding) -> Remedy:
 
 def step_for_unknown_cause(case: Case, doubt: Finding) -> Remedy:
     """Return advice on how to investigate when ganger cannot tell why the job waits."""
-    is_unread = doubt.is_about_unread or doubt.topic is Topic.PODS_NOT_READ
+    is_unread = doubt.is_about_unread or doubt.code in (
+        Code.CONTROLLER_OWNER_UNKNOWN,
+        Code.CONTROLLER_PODS_NOT_READ,
+    )
     if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
         text = (
             ASK_A_SERVER

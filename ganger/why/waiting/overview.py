@@ -20,7 +20,12 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
-from ganger.domain.workloads.read_scope import is_listing_forbidden, recorded_namespaces
+from ganger.domain.workloads.read_scope import (
+    describe_unreadable,
+    is_listing_forbidden,
+    recorded_namespaces,
+    unreadable_kinds,
+)
 from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
@@ -204,6 +209,8 @@ def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str
         yield f"the jobs of namespaces that {unknown} are not listed"
     elif namespace is not None and _is_unknown_namespace(state, namespace):
         yield f'there is no namespace "{namespace}" among those that were read'
+    if unreadable := unreadable_kinds(state, namespace or ""):
+        yield f"{describe_unreadable(unreadable)}, so the list may be incomplete"
     read = _job_kinds_read(state, namespace, recorded)
     if state.observed is not None and not read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"

@@ -31,6 +31,7 @@ from ganger.domain.workloads.queues.kueue.workloads import (
 from ganger.domain.workloads.read_kinds import kueue as kinds
 from ganger.domain.workloads.read_kinds.objects import find_manifest, is_kind_read, manifests_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+from ganger.domain.workloads.read_scope import has_unreadable
 from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE, ReadKind
 
 QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
@@ -284,7 +285,9 @@ def _unread_kinds(state: State) -> Iterator[str]:
     listed = {name for name, _ in state.listed}
     is_saved = is_kind_read(state, kinds.CLUSTER_QUEUE) and kinds.CLUSTER_QUEUE.name not in listed
     for kind in kinds.KUEUE_KINDS:
-        if kind.name in listed and (kind.name, "") not in state.listed:
+        if has_unreadable(state, kind.kind.name):
+            yield kind.kind.name
+        elif kind.name in listed and (kind.name, "") not in state.listed:
             yield from [kind.kind.name] if kind is kinds.KUEUE_WORKLOAD else []
         elif not is_kind_read(state, kind):
             can_be_empty = kind is kinds.COHORT or (

@@ -23,12 +23,12 @@ class UnreadOrUnparsedJobCheck(Check):
     """ganger cannot read the job's object.
 
     - `controller.notUnderstood`: A field of the job is invalid, its version is unknown, or its owners form a
-      cycle. Or its JobKind gives no number of Pods for a role.
+      cycle. Or its JobKind gives no number of Pods for a role. Or an object that it may need is unreadable.
     - `controller.ownerUnknown`: The job is known only from owner references or Events, so ganger does not
       know how many Pods it wants.
     """
 
-    codes = ("controller.notUnderstood", "controller.ownerUnknown")
+    codes = (Code.CONTROLLER_NOT_UNDERSTOOD, Code.CONTROLLER_OWNER_UNKNOWN)
 
     def applies(self, case: Case) -> bool:
         return bool(case.job.parts)
@@ -38,7 +38,7 @@ class UnreadOrUnparsedJobCheck(Check):
         doubted = next((part for part in case.job.parts if part.manifest is not None and part.problem), None)
         if doubted is not None:
             yield Finding(
-                code="controller.notUnderstood",
+                code=Code.CONTROLLER_NOT_UNDERSTOOD,
                 status=Effect.UNKNOWN,
                 summary=("ganger cannot fully evaluate ", doubted.ref),
                 clauses=((doubted.problem,),),
@@ -65,7 +65,7 @@ class UnreadOrUnparsedJobCheck(Check):
             elif (refused := find_forbidden_kind(case.state, normalize_kind(top.ref.kind))) is not None:
                 clauses.append((unread_kinds_hint(case.state, [refused]),))
             yield Finding(
-                code="controller.ownerUnknown",
+                code=Code.CONTROLLER_OWNER_UNKNOWN,
                 status=Effect.UNKNOWN,
                 topic=Topic.NOTE,
                 summary=("it is not known how many Pods it wants",),

@@ -253,7 +253,7 @@ class GenericJobWithoutPodsCheck(Check):
       whether the job wants more Pods.
     """
 
-    codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)
+    codes = (Code.CONTROLLER_NO_STATUS, Code.CONTROLLER_NO_PODS)
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
@@ -272,7 +272,7 @@ class GenericJobWithoutPodsCheck(Check):
         if has_no_status(top) and not has_made and not top.facts.suspended:
             controller, place = top.reader.controller, top.ref.namespace
             finding = Finding(
-                code="controller.noStatus",
+                code=Code.CONTROLLER_NO_STATUS,
                 status=Effect.BLOCKS,
                 summary=("no controller has handled it",),
                 clauses=((top.ref, " has no status and no Pod"),),
