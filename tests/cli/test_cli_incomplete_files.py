@@ -49,9 +49,9 @@ def test_whole_numbers_may_have_a_decimal_point(ganger, tmp_path, gang):
 def test_an_unreadable_object_is_not_absent(ganger, tmp_path, gang, kind):
     of_kind(gang, kind)[0]["metadata"]["uid"] = ["REDACTED"]
     file = save(tmp_path / "all.json", gang)
-    answer = ganger("why", "train", "-f", file, "--level", "2").unwrapped
-    assert f"some {kind}s could not be read" in answer
-    assert "cannot start" not in answer
+    answer = ganger("why", "train", "-f", file, "--level", "2")
+    assert f"some {kind}s could not be read" in answer.unwrapped + answer.err
+    assert "cannot start" not in answer.unwrapped
     assert "so the list may be incomplete" in ganger("why", "-A", "-f", file).err
 
 

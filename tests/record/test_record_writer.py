@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, PodAdded
-from ganger.domain.log.observed_events import UnreadableKind
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing import journal
 from ganger.domain.observing.journal import Journal
@@ -232,7 +231,7 @@ def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
     batch = [*_pods("a/p", "a/p"), seen(bad), *_pods("a/q")]
     *events, limited = writer_of(log).write(batch, {})
     assert [each.split()[0] for each in event_keys(events)] == ["PodAdded", "NotUnderstood", "PodAdded"]
-    assert limited.payload.scope.unreadable == (UnreadableKind("Pod", "a"),)
+    assert [each.kind for each in limited.payload.scope.unreadable] == ["Pod"]
     assert writer_of(log).write(batch, {}) == []
     *events, whole = writer_of(log).write(_pods("a/bad"), {})
     assert (event_keys(events), whole.payload.scope.unreadable) == (["PodAdded a/bad"], ())

@@ -7,6 +7,7 @@ from ganger.domain.findings.codes import CONTENTION_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.read_scope import (
     DUMP_COMMAND,
     describe_unreadable,
@@ -33,6 +34,7 @@ _REFUTING_KINDS: Final = {
     Code.CONTROLLER_NOT_RESUMED: ("Workload",),
     Code.CONTROLLER_PODS_NOT_MADE: _GROUPS,
     Code.CREATION_PRIORITY_CLASS_MISSING: ("PriorityClass",),
+    Code.CREATION_SERVICE_ACCOUNT_MISSING: ("ServiceAccount",),
     Code.SCHEDULING_FITS: ("Pod", *_GROUPS, *_CLAIMS),
     Code.SCHEDULING_MINIMUM: _GROUPS,
     Code.SCHEDULING_MISSING_CLAIM: _CLAIMS,
@@ -89,9 +91,8 @@ def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:
         return False
     if any(each.stage is Stage.CREATION or each.code == Code.CONTROLLER_WARNS for each in findings):
         return False
-    if case.ref.namespace in scope_of(state).pods_omitted_in and any(
-        part.ref.kind == "Job" for part in job.parts
-    ):
+    has_counted_pods = any(isinstance(part.reader, BatchJobReader) and part.manifest for part in job.parts)
+    if has_counted_pods and case.ref.namespace in scope_of(state).pods_omitted_in:
         return True
     if not may_be_excerpt(state):
         return False
@@ -100,7 +101,8 @@ def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:
     blames_controller = any(
         each.code == Code.CONTROLLER_PODS_NOT_MADE and each.status is Effect.BLOCKS for each in findings
     )
-    return blames_controller and len(state.pods) == len(job.pods)
+    is_plain_job = has_counted_pods and len(job.parts) == 1
+    return blames_controller and not is_plain_job and len(state.pods) == len(job.pods)
 
 
 def _doubt_if_refutable(finding: Finding, unreadable: Sequence[str]) -> Finding:

@@ -71,7 +71,10 @@ def findings_of(case: Case) -> list[Finding]:
     # The check of the queue has settled what that of the nodes must leave open.
     if passes_gang_queue_after_change(case):
         findings = [each for each in findings if each.not_judged != (QUOTA,)]
-    return with_scheduler_message(case, sort_headline_first([*findings, *unread]))
+    findings = sort_headline_first([*findings, *unread])
+    if not (case.job.pending or any(each.is_blocking for each in findings)):
+        findings.sort(key=lambda each: each.topic is not Topic.PODS_NOT_READ)  # it may run already
+    return with_scheduler_message(case, findings)
 
 
 def _with_autoscaler(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
@@ -19,6 +20,7 @@ from ganger.domain.workloads.queues.kueue.reading import quota_objects
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.read_scope import has_unreadable
 from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import (
@@ -94,7 +96,12 @@ def _diagnose_holder(case: Case, workload: KueueWorkload) -> DeadWorkload | None
 def _diagnose_evicted_holder(case: Case, workload: KueueWorkload, job: JobView) -> DeadWorkload | None:
     manifest = find_manifest(case.state, KUEUE_WORKLOAD, workload.key) or {}
     evicted_at = condition_of(manifest, "Evicted").get("lastTransitionTime")
-    if not evicted_at or worker_cluster(manifest) or not is_pod_list_trustworthy(case.cluster, case.state):
+    if (
+        not evicted_at
+        or worker_cluster(manifest)
+        or has_unreadable(case.state, POD.name)
+        or not is_pod_list_trustworthy(case.cluster, case.state)
+    ):
         return None
     if not all(is_termination_overdue(case.state, pod, case.now) for pod in job.bound):
         return None

@@ -10,6 +10,7 @@ from ganger.advising.unread_objects import is_pod_list_trustworthy
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
@@ -18,7 +19,7 @@ from ganger.domain.workloads.jobs.operators import WATCHED, OperatorSignature, l
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
-from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.domain.workloads.read_scope import has_unreadable, lacks_other_namespaces
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.started import failing_containers, is_pod_running
@@ -234,7 +235,7 @@ def _were_all_pods_read(case: Case) -> bool:
 def _were_all_namespaces_read(state: State) -> bool:
     """Return True if the Pods of all namespaces were read. An audit log has only those that changed."""
     is_audited = state.observed is None or "audit" in state.observed.source.split()
-    return not (is_audited or lacks_other_namespaces(state))
+    return not (is_audited or lacks_other_namespaces(state) or has_unreadable(state, POD.name))
 
 
 @once_per_state
