@@ -27,7 +27,7 @@ from ganger.domain.state.stored_manifests import SpecCache
 FORMAT = 21
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "762f310418a12780"
+LAYOUT_DIGEST = "e3c4c264e01ce7a4"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)

@@ -18,6 +18,7 @@ from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import (
+    has_unreadable,
     is_listing_forbidden,
     lacks_other_namespaces,
     readable_namespaces,
@@ -259,9 +260,11 @@ class PastCluster:
     def _not_found_error(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
         text = str(not_found_error(kind, name))
-        if is_listing_forbidden(self.state, kind) and key.rpartition("/")[0] not in readable_namespaces(
+        namespace = key.rpartition("/")[0]
+        is_forbidden = is_listing_forbidden(self.state, kind) and namespace not in readable_namespaces(
             self.state
-        ):
+        )
+        if is_forbidden or has_unreadable(self.state, kind.name, namespace):
             text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
             begins, ends = self.cluster.log.position_before_start(), self.state.position
