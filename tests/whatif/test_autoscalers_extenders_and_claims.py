@@ -3,7 +3,10 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference
 from ganger.testing.manifests import GPU, node, pod
+from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
+from ganger.whatif.whatif import whatif
 from support.objects.sample_jobs import SAMPLES
 from support.objects.submitted_jobs import (
     OVER,
@@ -18,6 +21,7 @@ from support.objects.submitted_jobs import (
     thing,
     verdict,
 )
+from support.running.observed import added, observed
 
 POOL, TYPE, MEMORY = "karpenter.sh/nodepool", "node.kubernetes.io/instance-type", "nvidia.com/gpumem"
 ZONE, EBS_ZONE = "topology.kubernetes.io/zone", "topology.ebs.csi.aws.com/zone"
@@ -216,3 +220,21 @@ def test_name_of_stateful_set_must_leave_room_for_a_hash(submit, length, starts)
     manifest["metadata"]["name"] = "a" * length
     (found,) = submit(with_storage(), manifest)
     assert found.starts is starts
+
+
+@pytest.mark.parametrize("is_owned", [True, False])
+def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned):
+    manifest = stateful_set()
+    manifest["metadata"]["uid"] = "set"
+    owners = [owner_reference(manifest, "set")] if is_owned else []
+    claim = thing("v1", "PersistentVolumeClaim", "data-a-0", claim_of("5Gi"), ownerReferences=owners)
+    kept = []
+
+    def delete_set(fork):
+        outcomes = delete_from_fork(fork, [(parse_kind_to_delete("statefulset"), "default/a")])
+        kept.extend(fork.state.volumes.claims)
+        return outcomes
+
+    with observed(tmp_path, added(*with_storage(manifest, claim)), listed=True) as cluster:
+        whatif(cluster, delete_set)
+    assert kept == ([] if is_owned else ["default/data-a-0"])

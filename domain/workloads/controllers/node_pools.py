@@ -217,7 +217,7 @@ def _read_node_pool(
         {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
     )
     written = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
-    requirements = tuple(map(_resolve_label_alias, written))
+    requirements = tuple(map(resolve_label_alias, written))
     own = (node for node in nodes if nodes[node].labels.get(POOL_LABEL) == name)
     return NodePool(
         name,
@@ -283,12 +283,12 @@ def may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None
     return any(all(_may_meet(each, of_pool) for each in (*selector, *term)) for term in terms)
 
 
-def _resolve_label_alias(required: Requirement) -> Requirement:
+def resolve_label_alias(required: Requirement) -> Requirement:
     return Requirement(_LABEL_ALIASES.get(required.key, required.key), required.operator, required.values)
 
 
 def _may_meet(required: Requirement, of_pool: Collection[Requirement] | None) -> bool:
-    required = _resolve_label_alias(required)
+    required = resolve_label_alias(required)
     if required.key == _HOSTNAME:
         return required.operator != "In"
     same = (required, *(each for each in of_pool or () if each.key == required.key))

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from ganger.domain.kube.node_selectors import equals_requirement
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
@@ -19,6 +20,7 @@ from ganger.domain.workloads.controllers.node_pools import (
     may_select_new_node,
     pools_after_scale_down,
     read_node_pools,
+    resolve_label_alias,
 )
 from ganger.domain.workloads.controllers.unlisted_capacity import program_name_hints
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -230,11 +232,9 @@ def has_single_zone_node_groups(state: State, scheduler: str) -> bool:
 
 def _asks_for_one_domain(shape: PodShape, key: str) -> bool:
     terms = shape.peer.terms.affinity if shape.peer and shape.peer.terms else ()
-    by_node = (
-        any((one.key, one.operator, len(one.values)) == (key, "In", 1) for one in each.labels)
-        for each in shape.required or ()
-    )
-    is_of_one_term = len(shape.required or ()) == 1 and any(by_node)
-    return (
-        key in dict(shape.node_selector) or is_of_one_term or any(each.topology_key == key for each in terms)
-    )
+    required = [equals_requirement(*each) for each in shape.node_selector]
+    if shape.required and len(shape.required) == 1:
+        required += shape.required[0].labels
+    pinned = (each for each in required if each.operator == "In" and len(each.values) == 1)
+    is_pinned = any(key in (each.key, resolve_label_alias(each).key) for each in pinned)
+    return is_pinned or any(each.topology_key == key for each in terms)
