@@ -59,6 +59,13 @@ def test_a_stale_status_promises_no_node(ganger):
     assert MAY_ADD not in answer
 
 
+def test_the_status_of_an_uninstalled_autoscaler_is_ignored(ganger):
+    left_over = config_map(status_text(NOW - timedelta(days=30)))
+    answer = _whatif(ganger, "--from", _save(node("system"), left_over))
+    assert "nvidia.com/gpu" in answer
+    assert "Autoscaler" not in answer
+
+
 def test_a_support_bundle_has_the_status(ganger):
     folder = Path("bundle/cluster-resources/configmaps")
     folder.mkdir(parents=True)

@@ -24,12 +24,14 @@ STATUS_KEY: Final = f"{STATUS_NAMESPACE}/{STATUS_NAME}"
 STATUS_SUBJECT: Final = f"ConfigMap/{STATUS_KEY}"
 MAX_SILENCE_US: Final = 15 * 60 * SECOND
 """The age at which a status is stale. By default, the autoscaler writes it every ten seconds."""
+_LEFT_OVER_US: Final = 7 * 24 * 3600 * SECOND
+"""The age at which a status is taken for the remains of an autoscaler that was uninstalled."""
 
 AUTOSCALER_STATUS: Final = ReadKind(
     Kind(name="ConfigMap", group="", versions=("v1",), plural="configmaps"),
     fields(
         status=fields(
-            "health silentSince",
+            "health silentSince isLeftOver",
             groups=fields(
                 "minSize maxSize target registered ready notStarted unregistered longUnregistered "
                 "health scaleUp scaleUpSince errorCode",
@@ -50,7 +52,7 @@ class NodeGroup(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_
     """A node group. `target` is the number of nodes that the cloud was asked for.
 
     `scale_up` is NoActivity, InProgress, Backoff or Unhealthy. A group without nodes may have no
-    `scale_up_since`. `error_message` is the provider's, and can name an account: quote it only in `said`.
+    `scale_up_since`. `error_message` is the provider's, and can name an account: show it only as `Private`.
     """
 
     name: str
@@ -94,13 +96,17 @@ class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     groups: tuple[NodeGroup, ...] = ()
     health: str = ""
     silent_since: str = ""
+    is_left_over: bool = False
 
 
 @once_per_state
 def autoscaler_status(state: State) -> AutoscalerStatus | None:
-    """Return the status of Cluster Autoscaler; None if it does not exist or was not read."""
+    """Return the status of Cluster Autoscaler; None if it does not exist, was not read, or is left over."""
     manifest = find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)
-    return None if manifest is None else _status_in(manifest)
+    if manifest is None:
+        return None
+    status = _status_in(manifest)
+    return None if status.is_left_over else status
 
 
 def status_without_messages(manifest: dict[str, Any]) -> Any:
@@ -132,7 +138,9 @@ def _parse_status(text: str, at: int) -> AutoscalerStatus:
         if found := _WRITTEN_AT.search(text):
             written = parse_rfc3339(found.expand(r"\1T\2\3:\4"))
             if at - written > MAX_SILENCE_US:
-                return AutoscalerStatus(silent_since=rfc3339(written))
+                return AutoscalerStatus(
+                    silent_since=rfc3339(written), is_left_over=at - written > _LEFT_OVER_US
+                )
         (document,) = read_documents(text, STATUS_KEY)
         groups = sorted(map(_parse_group, document.value.get("nodeGroups") or ()), key=lambda each: each.name)
     except (BadRequest, TypeError, ValueError, msgspec.ValidationError):

@@ -2,6 +2,7 @@
 
 import json
 import re
+from datetime import UTC, datetime
 
 import msgspec
 import pytest
@@ -11,6 +12,8 @@ from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import NodeAdded, NodeDeleted
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
+from ganger.testing.manifests import node, pod
+from support.objects.autoscaler_status import config_map, status_text
 from support.pages.html_pages import Page
 from support.questions.asking import REPORTS, preempted_job, report
 from support.running.api_world import GANGER_V1
@@ -135,3 +138,48 @@ def test_a_writer_of_another_namespace_is_visible_only_to_admins(api, tmp_path):
 )
 def test_words_of_standard_kubernetes_messages_are_never_redacted(message):
     assert [word for word in WORD.findall(message) if not is_common_word(word)] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("namespace", ["team", "kube-system"])
+def test_tenant_gets_only_the_code_of_a_providers_error(api, tmp_path, namespace):
+    now = datetime.fromtimestamp(api.clock.now() // 10**6, UTC)
+    waiting = pod("train", gpu=8)
+    waiting["metadata"] |= {"namespace": namespace, "uid": "1"}
+    refusal = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "train.1", "namespace": namespace},
+        "involvedObject": {"kind": "Pod", "name": "train", "namespace": namespace, "uid": "1"},
+        "reason": "NotTriggerScaleUp",
+        "message": "pod didn't trigger scale-up: 1 in backoff after failed scale-up",
+        "source": {"component": "cluster-autoscaler"},
+        "lastTimestamp": now.isoformat(),
+    }
+    _serve(
+        api,
+        tmp_path,
+        [node("system"), waiting, refusal, config_map(status_text(now, has_failed=True))],
+        namespace,
+    )
+    path = f"/namespaces/{namespace}/pods/train"
+    for url in (f"{GANGER_V1}{path}/why", f"/ui{path}"):
+        assert "zzacme" in api.client.get(url, headers=ADMIN).text
+        assert "QUOTA_EXCEEDED" in api.client.get(url, headers=READER).text
+    status = "/namespaces/kube-system/configmaps/cluster-autoscaler-status"
+    routes = (
+        "/log?limit=1000",
+        "/why",
+        "/queue",
+        "/report",
+        "/timeline",
+        "/diff?from=1",
+        "/state",
+        "/export",
+    )
+    routes += (f"{path}/why?level=2", f"{path}/history", f"{status}/history", f"/namespaces/{namespace}/why")
+    for url in (*(GANGER_V1 + each for each in routes), "/ui", f"/ui{path}", f"/ui{status}"):
+        api.client.get(url, headers=ADMIN)  # fills the caches
+        reply = api.client.get(url, headers=READER)
+        assert reply.status_code < 500, url
+        assert not SECRET.findall(reply.text), url
