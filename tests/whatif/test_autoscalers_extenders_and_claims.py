@@ -238,3 +238,15 @@ def test_deleted_stateful_set_takes_only_its_own_claims_along(tmp_path, is_owned
     with observed(tmp_path, added(*with_storage(manifest, claim)), listed=True) as cluster:
         whatif(cluster, delete_set)
     assert kept == ([] if is_owned else ["default/data-a-0"])
+
+
+def test_name_of_job_set_must_leave_room_for_the_names_of_its_pods(submit):
+    template = {"spec": job(2, 1)["spec"] | {"completions": 2}}
+    spec = {"replicatedJobs": [{"name": "node", "template": template}]}
+    longest = "a" * (63 - len("-node-0-1-abcde"))
+    assert verdict(submit(cluster_of(), thing("jobset.x-k8s.io/v1alpha2", "JobSet", longest, spec))) == (
+        True,
+        None,
+    )
+    with pytest.raises(BadRequest, match="at most 48 characters"):
+        submit(cluster_of(), thing("jobset.x-k8s.io/v1alpha2", "JobSet", f"{longest}a", spec))

@@ -7,7 +7,13 @@ from ganger.domain.admission.api_types.go_types import to_plain_json
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.validation.manifest_faults import embedded_objects, raise_if_invalid
-from ganger.domain.workloads.validation.operators import leader_worker_set, ray_cluster, ray_job, ray_service
+from ganger.domain.workloads.validation.operators import (
+    job_set,
+    leader_worker_set,
+    ray_cluster,
+    ray_job,
+    ray_service,
+)
 from ganger.domain.workloads.validation.operators.field_checks import STRINGS, Schema, schema_faults
 
 
@@ -16,7 +22,7 @@ class _OperatorRules(NamedTuple):
 
     operator: str
     spec_schema: Schema
-    controller_faults: Callable[[ManifestSection], Faults]
+    controller_faults: Callable[[ManifestSection], Faults] | None = None
     doubts: Callable[[ManifestSection], Iterable[str]] | None = None
     webhook_faults: Callable[[ManifestSection], Faults] | None = None
 
@@ -30,6 +36,7 @@ _RULES: Final = {
     "ray.io/v1/RayService": _OperatorRules(
         _KUBERAY, ray_service.SPEC, ray_service.controller_faults, ray_cluster.doubts
     ),
+    "jobset.x-k8s.io/v1alpha2/JobSet": _OperatorRules("JobSet", {}, webhook_faults=job_set.webhook_faults),
     "leaderworkerset.x-k8s.io/v1/LeaderWorkerSet": _OperatorRules(
         "LeaderWorkerSet 0.10",
         leader_worker_set.SPEC,
@@ -53,7 +60,8 @@ def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool)
         if is_judged:
             errors = (each for each in errors if each.reason != "FieldValueNotSupported")
         raise_if_invalid(manifest, errors, hint)
-        raise_if_invalid(manifest, rules.controller_faults(job), hint)
+        if rules.controller_faults is not None:
+            raise_if_invalid(manifest, rules.controller_faults(job), hint)
         if rules.webhook_faults is not None and not is_judged:
             raise_if_invalid(manifest, rules.webhook_faults(job), hint)
 

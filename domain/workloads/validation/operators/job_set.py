@@ -1,0 +1,25 @@
+"""Validates the names that a JobSet gives to its Jobs and Pods. Source: JobSet, jobset_webhook.go."""
+
+from typing import Final
+
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.workloads.jobs.manifests import ManifestSection
+from ganger.domain.workloads.validation.operators.field_checks import job_name_faults
+
+_LONGEST_DNS_LABEL: Final = 63
+
+
+def webhook_faults(job: ManifestSection) -> Faults:
+    suffixes = map(_longest_name_suffix, job.at("spec").items_of("replicatedJobs"))
+    longest = _LONGEST_DNS_LABEL - max(map(len, suffixes), default=0)
+    return job_name_faults(job, max(longest, 0))
+
+
+def _longest_name_suffix(replicated: ManifestSection) -> str:
+    """Return what follows the JobSet's name in the name of the last Job, or of its last indexed Pod."""
+    of_job = f"-{replicated.text('name')}-{replicated.number('replicas', 1) - 1}"
+    spec = replicated.at("template", "spec")
+    completions = spec.number("completions", None)
+    if completions is None or spec.text("completionMode") == "NonIndexed":
+        return of_job
+    return f"{of_job}-{completions - 1}-abcde"
