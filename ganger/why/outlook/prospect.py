@@ -15,6 +15,8 @@ from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -195,7 +197,18 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
     codes = frozenset(each.code for each in left if each.needs_change)
     found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True, lasting_codes=codes)
     needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING
+    if cause.code == Code.SCHEDULING_NO_SCALE_UP and _gang_exceeds_empty_nodes(later):
+        return found
     return found._replace(outlook=Outlook.UNKNOWN) if needs_proof and not _has_no_placement(later) else found
+
+
+def _gang_exceeds_empty_nodes(case: Case) -> bool:
+    """Whether too few Pods of the job's gang fit on empty nodes, with the members of other jobs."""
+    unit = case.unit
+    if unit is None or (gang := unit.group) is None or gang.kind != POD_GROUP:
+        return False
+    members = [*unit.pods, *case.state.bound_pods_below(gang.kind, gang.key)]
+    return FreeRoom(case.state, is_empty=True).count_fitting_pods(members) < gang.min_count <= len(members)
 
 
 def _has_no_placement(later: Case) -> bool:

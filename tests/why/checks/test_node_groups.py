@@ -7,8 +7,12 @@ from copy import deepcopy
 
 import pytest
 
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.shown import render_finding
+from ganger.why.checks.runner import findings_of
 from support.commands.cli_world import Ganger
 from support.paths import DATA
+from support.questions.asking import case_of
 
 CASES = json.loads(gzip.decompress((DATA / "saved_clusters/node_groups/cases.json.gz").read_bytes()))
 """Each has patterns that the answer `must` and `must_not` have, and the `remedy` that started the job."""
@@ -155,6 +159,18 @@ def test_reasons_of_other_groups_are_set_aside(why, name, reasons, groups, patte
     assert re.search(pattern, why(objects))
 
 
+def test_tenant_gets_only_the_code_of_a_providers_error():
+    failed = group("gpu", 0, 0, 8, "Backoff")
+    failed["scaleUp"]["backoffInfo"] = {"errorCode": "QUOTA", "errorMessage": "account 4711"}
+    objects = [*objects_of("stockout", "ConfigMap"), status(group("system", 1, 1, 1), failed)]
+    with case_of(objects, "Job/team-ml/train") as case:
+        cause = findings_of(case)[0]
+    assert "account 4711" in render_finding(cause, Audience()).text
+    shown = repr(render_finding(cause, Audience.for_tenant("team-ml")))
+    assert "QUOTA" in shown
+    assert "account 4711" not in shown
+
+
 def test_refusal_without_a_status_is_said_to_lag(why):
     assert "its Events can lag by 5 minutes" in why(objects_of("max-raised", "ConfigMap"))
 
@@ -170,5 +186,6 @@ def test_later_nodes_end_a_refusal_unless_they_were_on_their_way(why, without, h
 
 def test_remedy_names_the_job_of_the_gang_that_has_the_typo(why):
     answer = why(objects_of("gang-launcher-typo"))
+    assert "cannot start: its gang needs Job launcher" in answer
     assert "template of Job launcher" in answer
     assert "Job train" not in answer

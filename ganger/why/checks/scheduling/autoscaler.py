@@ -147,7 +147,7 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         is_unanswered = answer.status is Effect.UNKNOWN and answer.is_unmodelled
         if is_unanswered and not is_cure:  # its Pods may not have asked for nodes yet
             return [*others, replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
-        if is_unanswered and who == CLUSTER_AUTOSCALER and _are_new(case, pods):
+        if is_unanswered and who == CLUSTER_AUTOSCALER and _awaits_first_answer(case, pods, lacks):
             return [*others, _first_answer_finding()]
         return [*others, *(lacks if is_unanswered else ()), answer]
     cures = tuple(replace(each, is_exact_repair=is_cure) for each in answer.remedies)
@@ -292,7 +292,12 @@ def _obstacle_in_status(case: Case, shapes: Iterable[PodShape]) -> ScaleUpObstac
     return next(filter(None, obstacles), None)
 
 
-def _are_new(case: Case, pods: Sequence[Pod]) -> bool:
+def _awaits_first_answer(case: Case, pods: Sequence[Pod], lacks: Sequence[Finding]) -> bool:
+    """Whether the Pods are new. A selector stays the cause, unless an empty node group may match it."""
+    status = autoscaler_status(case.state)
+    has_empty_group = status is not None and any(not each.registered for each in status.groups)
+    if not has_empty_group and any(each.code == Code.SCHEDULING_AFFINITY for each in lacks):
+        return False
     return all(case.now - pod.created_us < _FIRST_ANSWER_US for pod in pods)
 
 
