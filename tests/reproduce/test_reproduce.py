@@ -98,7 +98,9 @@ def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, nam
         assert printed_answer(ganger, small, job) == answer
         own = jobs[job] & set(map(name_of, dump["items"]))
         assert own <= set(map(name_of, small["items"]))
-        for names in filter(jobs[job].isdisjoint, [*jobs_of(small).values(), *nodes_with_pods(small)]):
+        # The jobs of its gang stay too, even if the label that joined them is then removed.
+        of_gang = set().union(*(names for names in jobs.values() if names & jobs[job]))
+        for names in filter(of_gang.isdisjoint, [*jobs_of(small).values(), *nodes_with_pods(small)]):
             fewer = [each for each in small["items"] if name_of(each) not in names]
             assert printed_answer(ganger, small | {"items": fewer}, job) != answer, names
 
