@@ -14,7 +14,6 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
@@ -99,7 +98,6 @@ class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     is_left_over: bool = False
 
 
-@once_per_state
 def autoscaler_status(state: State) -> AutoscalerStatus | None:
     """Return the status of Cluster Autoscaler; None if it does not exist, was not read, or is left over."""
     manifest = find_manifest(state, AUTOSCALER_STATUS, STATUS_KEY)
