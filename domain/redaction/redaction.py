@@ -284,7 +284,10 @@ class Redactor:
             namespaces=tuple(map(self.name, scope.namespaces)),
             pods_omitted_in=tuple(map(self.name, scope.pods_omitted_in)),
             unreadable=tuple(
-                UnreadableKind(self._redact_kind(each.kind), each.namespace and self.name(each.namespace))
+                UnreadableKind(
+                    self._redact_kind(_redact_unless_api_word(each.kind)),
+                    each.namespace and self.name(each.namespace),
+                )
                 for each in scope.unreadable
             ),
         )

@@ -90,9 +90,10 @@ def describe_unreadable(kinds: Sequence[str]) -> str:
 
 
 def may_be_excerpt(state: State) -> bool:
-    """Return True for files with objects of the user's choice. A whole dump has the Namespaces."""
+    """Return True for files with objects of the user's choice. A whole dump has Namespaces, or refusals."""
     is_saved = state.observed is not None and state.observed.source == "objects"
-    return is_saved and not state.other_objects.get(NAMESPACE.name) and not _has_listed_from_server(state)
+    has_asked_for_all = state.other_objects.get(NAMESPACE.name) or forbidden_resources(state)
+    return is_saved and not has_asked_for_all and not _has_listed_from_server(state)
 
 
 def readable_namespaces(state: State) -> set[str]:

@@ -101,3 +101,4 @@ def test_a_part_of_a_job_blames_no_controller(ganger, tmp_path, kinds):
     answer = ganger("why", f"job/{waiting['metadata']['ownerReferences'][0]['name']}", "-f", file).unwrapped
     assert "controller" not in answer
     assert "ganger dump -o dump.json" in answer
+    assert "dump.json -f" not in answer

@@ -241,6 +241,8 @@ def hint_command(words: str, *, cluster: str | None = None) -> str:
     command = words.partition(" ")[0]
     server = context.params.get("server")
     observed = settings.observed
+    if command == "dump" and (observed is None or observed.files):
+        return f"ganger {words}"  # it reads only a running cluster
     if observed is None or server is not None or command in ("db", "apply"):
         place = _store_flag("store", settings.store, DEFAULT_STORE)
         if server is not None:

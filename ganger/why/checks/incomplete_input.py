@@ -87,12 +87,13 @@ def _rests_on_missing_pods(finding: Finding) -> bool:
 def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if Pods are missing for no reported cause, in a file that seems to omit Pods."""
     state, job = case.state, case.job
-    if job.parts and is_untouched_by_controller(case):
+    has_all_pods = job.wanted is not None and not job.missing
+    if has_all_pods or (job.parts and is_untouched_by_controller(case)):
         return False
     if any(each.stage is Stage.CREATION or each.code == Code.CONTROLLER_WARNS for each in findings):
         return False
-    has_counted_pods = any(isinstance(part.reader, BatchJobReader) and part.manifest for part in job.parts)
-    if has_counted_pods and case.ref.namespace in scope_of(state).pods_omitted_in:
+    batch_jobs = [part.facts for part in job.parts if part.facts and isinstance(part.reader, BatchJobReader)]
+    if batch_jobs and case.ref.namespace in scope_of(state).pods_omitted_in:
         return True
     if not may_be_excerpt(state):
         return False
@@ -101,8 +102,8 @@ def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:
     blames_controller = any(
         each.code == Code.CONTROLLER_PODS_NOT_MADE and each.status is Effect.BLOCKS for each in findings
     )
-    is_plain_job = has_counted_pods and len(job.parts) == 1
-    return blames_controller and not is_plain_job and len(state.pods) == len(job.pods)
+    do_jobs_count_all = job.wanted == sum(role.number for each in batch_jobs for role in each.roles)
+    return blames_controller and not do_jobs_count_all and len(state.pods) == len(job.pods)
 
 
 def _doubt_if_refutable(finding: Finding, unreadable: Sequence[str]) -> Finding:
