@@ -230,6 +230,7 @@ def _is_shown(shown: str, text: str) -> bool:
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
     if re.fullmatch(r"\w+/[^ /]+/[^ /]+", text):  # in the namespace of the question: `Pod dear`
         forms.append(Audience("default").render((Ref.parse(text),)))
+    forms += [text.replace("Node/", "node ")] if re.fullmatch(r"Node/[^ /]+", text) else []
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
     return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)
