@@ -39,8 +39,8 @@ from ganger.whatif.unchecked import (
 )
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
-from ganger.why.checks.common.shared_disks import findings_of_simulated_placement
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.shared_disks import findings_of_simulated_placement
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome

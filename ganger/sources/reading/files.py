@@ -471,10 +471,9 @@ def _object_list_source(
         ):
             listed = with_default_namespace(listed, namespace)
             _, _, key = _group_kind_and_key(listed.heading, listed.place)
-        if kind == "Job":
-            match listed.heading:
-                case {"status": {"active": int(active)}}:
-                    active_pods[key] = active
+        status = listed.heading.get("status") if kind == "Job" else None
+        if isinstance(status, dict) and isinstance(status.get("active"), int):
+            active_pods[key] = status["active"]
         if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
             undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:

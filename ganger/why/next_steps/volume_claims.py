@@ -18,7 +18,7 @@ from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
 from ganger.why.case.case import Case
-from ganger.why.checks.common.shared_disks import SHARED_CLAIM_CURES, is_shared_within_job
+from ganger.why.checks.scheduling.shared_disks import SHARED_CLAIM_CURES, is_shared_within_job
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 

@@ -20,13 +20,14 @@ INTEGER: Final = range(-(2**31), 2**31)
 NOT_NEGATIVE: Final = range(2**31)
 POSITIVE: Final = range(1, 2**31)
 STRINGS: Final[Schema] = {"*": str}
+_ELIDED: Final[dict[type, str]] = {dict: "{...}", list: "[...]"}
 
 
 def schema_faults(value: Any, schema: Schema, path: FieldPath = ()) -> Faults:
     """Yield an error for each value that `schema` does not allow. `value` is plain JSON without nulls."""
     expected = _json_type_of(schema)
     if type(value) is not expected and (expected, type(value)) != (float, int):
-        shown = {dict: "{...}", list: "[...]"}.get(type(value), value)
+        shown = _ELIDED.get(type(value), value)
         yield faults.invalid(format_path(path), shown, f"must be {TYPE_NAMES[expected]}")
     elif isinstance(schema, range) and value < schema.start:
         yield faults.below_minimum(format_path(path), value, schema.start)

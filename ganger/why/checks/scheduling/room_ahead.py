@@ -45,7 +45,7 @@ class SharedDiskCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if case.job.missing or any(pod.spec.volumes for pod in case.job.pods):
-            from ganger.why.checks.common.shared_disks import shared_disk_findings
+            from ganger.why.checks.scheduling.shared_disks import shared_disk_findings
 
             yield from shared_disk_findings(case)
 

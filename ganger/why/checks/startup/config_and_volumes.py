@@ -65,7 +65,7 @@ class VolumeNotMountedCheck(StartupCheck):
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         event = stuck.mount_or_sandbox_warning(case)
         if stuck.pod.spec.volumes and stuck.awaits_volumes_or_sandbox and case.state.observed is not None:
-            from ganger.why.checks.common.shared_disks import shared_disk_fault
+            from ganger.why.checks.scheduling.shared_disks import shared_disk_fault
 
             if fault := shared_disk_fault(case, stuck.pod, event):
                 return fault
