@@ -61,6 +61,9 @@ _WELL_KNOWN_KEYS = frozenset(
         SYSTEM_ANNOTATION,
         VERSION_ANNOTATION,
         NOT_UNDERSTOOD,
+        "beta.kubernetes.io/arch",
+        "beta.kubernetes.io/instance-type",
+        "beta.kubernetes.io/os",
         "kubernetes.io/arch",
         "kubernetes.io/hostname",
         "kubernetes.io/metadata.name",
@@ -77,6 +80,9 @@ _WELL_KNOWN_KEYS = frozenset(
         "node.kubernetes.io/unreachable",
         "node.kubernetes.io/unschedulable",
         "pod-template-hash",
+        "topology.disk.csi.azure.com/zone",
+        "topology.ebs.csi.aws.com/zone",
+        "topology.gke.io/zone",
     }
 )
 """Keys of labels, taints, annotations and finalizers that have the same meaning in every cluster."""

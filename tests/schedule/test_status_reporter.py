@@ -601,3 +601,26 @@ def test_a_request_outlasts_restarts_while_its_nodes_arrive_and_is_not_renewed(w
     assert _reasons_after(world, 3, "a") == {WITHHELD}
     _restart(world, single_zone=False)
     assert _reasons_after(world, 0, "a") == {WITHHELD}
+
+
+def test_a_request_stays_until_the_node_that_karpenter_nominated_is_overdue(world):
+    _restart(world, single_zone=True)
+    world.put(*_zone_gang("a"))
+    assert _reasons_after(world, 1, "a") == {ASKS}
+    event = _scale_up_event(_zone_gang("a")[0], world.now)
+    event["source"] = {"component": "karpenter"}
+    world.put(event | {"reason": "Nominated", "message": "Pod should schedule on: nodeclaim/gpu-x7k2p"})
+    _restart(world, single_zone=False)
+    assert _reasons_after(world, 14, "a") == {ASKS}
+    assert _reasons_after(world, 2, "a") == {WITHHELD}
+
+
+@pytest.mark.parametrize(
+    ("key", "reason"), [("topology.ebs.csi.aws.com/zone", ASKS), ("acme.io/zone", WITHHELD)]
+)
+def test_an_alias_of_the_zone_label_pins_a_gang(world, key, reason):
+    pods = _zone_gang("a")
+    for each in pods:
+        each["spec"]["nodeSelector"] = {key: "zone-a"}
+    world.put(*pods)
+    assert _reasons_after(world, 1, "a") == {reason}

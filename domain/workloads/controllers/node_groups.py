@@ -39,6 +39,8 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
 )
 
 _GROUP_LABEL: Final = re.compile(r"(?:node|agent|instance)-?(?:group|pool)(?:-name)?$")
+_EKS_GROUP: Final = re.compile(r"eks-(.+)-\w{8}(?:-\w{4}){3}-\w{12}|eksctl-.+?-nodegroup-(.+)-NodeGroup-\w+")
+"""The name of an Auto Scaling group on EKS. Its nodes have only the middle part, as a label."""
 _PASSING_TAINT: Final = re.compile(
     r"^node\.(?:cloudprovider\.)?kubernetes\.io/|ClusterAutoscaler|-taint\.cluster-autoscaler|not-ready$"
 )
@@ -304,9 +306,7 @@ def _group_names_by_node(state: State) -> dict[str, str]:
     """Match nodes to groups by a label, or by the start of their names. The status lists no nodes."""
     status = autoscaler_status(state)
     groups = status.groups if status else ()
-    by_stem = {
-        short_group_name(each.name).removesuffix("-grp"): each.name for each in groups if each.registered
-    }
+    by_stem = {_name_stem(each.name): each.name for each in groups if each.registered}
     stems = sorted(by_stem, key=len, reverse=True)
     matches = {}
     for name in state.nodes.names() if stems else ():
@@ -316,3 +316,10 @@ def _group_names_by_node(state: State) -> dict[str, str]:
         if found:
             matches[name] = by_stem[found[0]]
     return matches
+
+
+def _name_stem(group_name: str) -> str:
+    """Return the part of a group's name that its nodes show."""
+    if found := _EKS_GROUP.fullmatch(group_name):
+        return found[1] or found[2]
+    return short_group_name(group_name).removesuffix("-grp")

@@ -57,6 +57,7 @@ class ScaleUpAnswer(NamedTuple):
 
 
 CLUSTER_AUTOSCALER: Final = "Cluster Autoscaler"
+FAILURE: Final = "FailedScaleUp"
 REFUSAL: Final = "NotTriggerScaleUp"
 PRIORITY_CUTOFF: Final = -10
 """The default of `--expendable-pods-priority-cutoff`. Pods below it get no nodes, and no Events."""
@@ -116,7 +117,7 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
         return growth_answer(
             event, [(name, int(now), int(then)) for name, now, then in _GROWS.findall(event.message)]
         )
-    if event.reason == "FailedScaleUp":
+    if event.reason == FAILURE:
         return ScaleUpAnswer(
             CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),)
         )

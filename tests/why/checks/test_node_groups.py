@@ -189,3 +189,41 @@ def test_remedy_names_the_job_of_the_gang_that_has_the_typo(why):
     assert "cannot start: its gang needs Job launcher" in answer
     assert "template of Job launcher" in answer
     assert "Job train" not in answer
+
+
+GKE_GROUPS = "https://www.googleapis.com/compute/v1/projects/acme/zones/us-central1-b/instanceGroups"
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(
+    ("group_name", "node_name", "label"),
+    [
+        ("eks-{}-bad02f24-c810-afdf-2bab-6e88222abb34", "ip-10-0-0-", "eks.amazonaws.com/nodegroup"),
+        ("eksctl-ml-nodegroup-{}-NodeGroup-99D2CVRZ0VOS", "ip-10-0-0-", "alpha.eksctl.io/nodegroup-name"),
+        ("aks-{}-98036146-vmss", "aks-{}-98036146-vmss00000", "agentpool"),
+        (GKE_GROUPS + "/gke-ml-{}-05ab12cd-grp", "gke-ml-{}-05ab12cd-x", "cloud.google.com/gke-nodepool"),
+    ],
+)
+def test_full_system_group_is_set_aside_under_the_names_of_each_cloud(why, group_name, node_name, label):
+    objects = with_refusal(objects_of("gang-three-of-four", "TriggeredScaleUp"), f"1 {BACKOFF}, 1 {FULL}")
+    for index, node in enumerate(each["metadata"] for each in objects if each["kind"] == "Node"):
+        pool = node["labels"][label] = node["labels"].pop("nodegroup")
+        node["name"] = f"{node_name.format(pool)}{index}"
+    system = group(group_name.format("system"), 1, 1, 1)
+    answer = why([*objects, status(system, group(group_name.format("gpu"), 3, 3, 8, "Backoff"))])
+    assert re.search(r"no node: the last scale-up of node group \S+gpu\S+ failed", answer)
+    assert "maximum" not in answer
+
+
+@pytest.mark.parametrize(
+    ("since", "is_over"), [("2026-12-31T23:00:00Z", True), ("2026-12-31T01:00:00Z", False)]
+)
+def test_failed_scale_up_is_over_once_another_group_begins_to_grow(why, since, is_over):
+    objects = objects_of("stockout", "ConfigMap")
+    for each in objects:
+        if each.get("reason") == "NotTriggerScaleUp":
+            each.update(reason="FailedScaleUp", message="Node scale up failed")
+    spare = group("spare", 0, 4, 8, "InProgress")
+    spare["scaleUp"]["lastTransitionTime"] = since
+    answer = why([*objects, status(group("gpu", 0, 0, 8, "Backoff"), spare)])
+    assert ("grows node group spare" in answer) is is_over

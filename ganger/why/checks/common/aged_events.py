@@ -16,6 +16,7 @@ from ganger.domain.workloads.controllers.node_groups import (
 )
 from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
+    FAILURE,
     REFUSAL,
     SKIP_REASONS,
     ScaleUpAnswer,
@@ -32,6 +33,8 @@ def current_answer(case: Case, shape: PodShape, answer: ScaleUpAnswer) -> ScaleU
     groups = node_groups_for(case.state, shape)
     if answer.coming:
         return _current_scale_up(case, groups, answer)
+    if answer.said.reason == FAILURE:
+        return _later_growth(groups, answer) or answer
     if answer.said.reason != REFUSAL:
         return answer
     if groups.all:
@@ -44,12 +47,18 @@ def _current_scale_up(case: Case, groups: NodeGroups, answer: ScaleUpAnswer) -> 
     if any(each.is_scaling_up for each in named):
         return answer
     if failed := next((each for each in named if each.is_in_backoff), None):
-        if growing := [each for each in groups.candidates if _grows_since(each, answer.said.last)]:
-            return _answer_of_status(answer, growing)
-        return answer._replace(coming="", obstacles=(group_obstacle(failed),))
+        failure = answer._replace(coming="", obstacles=(group_obstacle(failed),))
+        return _later_growth(groups, answer) or failure
     new_nodes = _suitable_nodes_since(case, groups, answer.said.last)
     has_arrived = sum(is_node_ready(case, each) for each in new_nodes) >= answer.node_count
     return None if named or has_arrived else answer
+
+
+def _later_growth(groups: NodeGroups, failed: ScaleUpAnswer) -> ScaleUpAnswer | None:
+    """Return the scale-up that follows a failed one. A group that grew before does so for other Pods."""
+    growing = [each for each in groups.candidates if _grows_since(each, failed.said.last)]
+    later = [each for each in growing if (each.scale_up_since_us or failed.said.last) >= failed.said.last]
+    return _answer_of_status(failed, later) if later else None
 
 
 def _current_refusal(groups: NodeGroups, answer: ScaleUpAnswer) -> ScaleUpAnswer | None:
