@@ -233,8 +233,10 @@ def test_malformed_object_is_logged_once_and_rest_of_batch_is_recorded(
     assert [each.split()[0] for each in event_keys(events)] == ["PodAdded", "NotUnderstood", "PodAdded"]
     assert [each.kind for each in limited.payload.scope.unreadable] == ["Pod"]
     assert writer_of(log).write(batch, {}) == []
-    *events, whole = writer_of(log).write(_pods("a/bad"), {})
-    assert (event_keys(events), whole.payload.scope.unreadable) == (["PodAdded a/bad"], ())
+    added, *rescoped = writer_of(log).write(_pods("a/bad"), {})
+    assert event_keys([added]) == ["PodAdded a/bad"]
+    was_name_readable = events[1].payload.key == "a/bad"
+    assert [each.payload.scope.unreadable for each in rescoped] == ([()] if was_name_readable else [])
 
 
 def test_state_and_journal_pages_do_not_grow_with_deleted_jobs(

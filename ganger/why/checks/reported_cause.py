@@ -16,7 +16,13 @@ from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_scope import DUMP_COMMAND, is_listing_forbidden, may_be_excerpt
+from ganger.domain.workloads.read_scope import (
+    ASK_A_SERVER,
+    DUMP_COMMAND,
+    forbidden_resources,
+    is_listing_forbidden,
+    may_be_excerpt,
+)
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduler_messages import unmodelled_scheduler_message
@@ -57,7 +63,11 @@ def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding
         or (_quoted_warning_finding(case, doubt) if doubt is findings[0] else None)
     ) is None:
         return list(findings)
-    if may_be_excerpt(case.state) and any(each.code in _PARTLY_READ for each in others):
+    is_partly_read = any(each.code in _PARTLY_READ for each in others)
+    if is_partly_read and forbidden_resources(case.state):
+        ask = Remedy(kind=Fix.NEXT_STEP, phrase=(ASK_A_SERVER,))
+        reported = replace(reported, remedies=(*reported.remedies, ask))
+    elif is_partly_read and may_be_excerpt(case.state):
         phrase = ("save the rest of the job and the cluster, and ask again",)
         save = Remedy(kind=Fix.NEXT_STEP, phrase=phrase, commands=(DUMP_COMMAND,))
         reported = replace(reported, remedies=(*reported.remedies, save))
