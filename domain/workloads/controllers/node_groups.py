@@ -101,7 +101,7 @@ class NodeGroups:
         """Return what stops the candidates, if the status shows that none of them can grow."""
         if any(each.is_scaling_up or not skip_reason(each) for each in self.candidates):
             return None
-        return _join_alternatives([group_obstacle(each) for each in self.candidates])
+        return _join_alternatives(_group_obstacles(self.candidates))
 
     def obstacle_in_refusal(self, message: str, *, has_nodes_coming: bool) -> ScaleUpObstacle | None:
         """Return the reasons of a refusal that concern the Pods, as alternatives if there are several."""
@@ -119,9 +119,9 @@ class NodeGroups:
         skipped = [each for each in self.candidates if skip_reason(each)]
         if suitable := list(filter(self.is_known_to_suit, skipped)):
             failed = [each for each in skipped if each.is_in_backoff and each not in suitable]
-            return _join_alternatives([group_obstacle(each) for each in (*suitable, *failed)])
+            return _join_alternatives(_group_obstacles([*suitable, *failed]))
         if self.all:
-            left = [*map(group_obstacle, skipped), *(each for each in left if each not in SKIP_REASONS)]
+            left = [*_group_obstacles(skipped), *(each for each in left if each not in SKIP_REASONS)]
         elif has_skipped_misfit and not (self.suitable_nodes or has_nodes_coming):
             left = [each for each in left if each != AT_MAXIMUM]
         # 3. Beside a skipped group, a repeated reason is that of equal groups, as in other zones.
@@ -256,21 +256,33 @@ def skip_reason(group: NodeGroup) -> ScaleUpObstacle | None:
     return AT_MAXIMUM if group.is_at_maximum else None
 
 
-def group_obstacle(group: NodeGroup) -> ScaleUpObstacle:
-    """Describe a skipped group by its name."""
-    name = f"node group {short_group_name(group.name)}"
+def _group_obstacles(groups: Sequence[NodeGroup]) -> list[ScaleUpObstacle]:
+    """Describe skipped groups. Those with one fault, as in several zones, share an obstacle."""
+    by_fault: dict[object, list[NodeGroup]] = {}
+    for group in groups:
+        reason = skip_reason(group)
+        detail = group.max_size if reason == AT_MAXIMUM else group.error_code
+        by_fault.setdefault((reason, detail), []).append(group)
+    return [group_obstacle(*equal) for equal in by_fault.values()]
+
+
+def group_obstacle(group: NodeGroup, *equal: NodeGroup) -> ScaleUpObstacle:
+    """Describe a skipped group by its name, together with the `equal` groups that have the same fault."""
+    names = first_few(short_group_name(each.name) for each in (group, *equal))
+    name = f"each of the node groups {names}" if equal else f"node group {names}"
+    target = f"one of the node groups {names}" if equal else name
     reason = skip_reason(group)
     if reason == AT_MAXIMUM:
         why = f"{name} is at its maximum size of {group.max_size}"
-        return AT_MAXIMUM._replace(why=why, remedy=f"raise the maximum size of {name}")
+        return AT_MAXIMUM._replace(why=why, remedy=f"raise the maximum size of {target}")
     if reason == UNHEALTHY:
-        return UNHEALTHY._replace(why=f"{name} is unhealthy", remedy=f"repair the nodes of {name}")
+        return UNHEALTHY._replace(why=f"{name} is unhealthy", remedy=f"repair the nodes of {target}")
     if group.error_code == "timeout":
         why = f"the last scale-up of {name} timed out: its nodes did not register or become ready"
-        cure = f"check that the machines of {name} start, and that their kubelets can join the cluster"
+        cure = f"check that the machines of {target} start, and that their kubelets can join the cluster"
     else:
         why = f"the last scale-up of {name} failed" + (f" ({group.error_code})" if group.error_code else "")
-        cure = f"check the cloud's quota and capacity for {name}, or add another node group"
+        cure = f"check the cloud's quota and capacity for {target}, or add another node group"
     return IN_BACKOFF._replace(why=why, remedy=cure, provider_error=group.error_message)
 
 

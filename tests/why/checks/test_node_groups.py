@@ -227,3 +227,11 @@ def test_failed_scale_up_is_over_once_another_group_begins_to_grow(why, since, i
     spare["scaleUp"]["lastTransitionTime"] = since
     answer = why([*objects, status(group("gpu", 0, 0, 8, "Backoff"), spare)])
     assert ("grows node group spare" in answer) is is_over
+
+
+def test_groups_with_the_same_fault_are_named_together(why):
+    objects = with_refusal(objects_of("stockout", "ConfigMap"), f"1 {FULL}, 3 {BACKOFF}")
+    zones = [group(f"gpu-{zone}", 0, 0, 8, "Backoff") for zone in "abc"]
+    answer = why([*objects, status(group("system", 1, 1, 1), *zones)])
+    assert "no node: the last scale-up of each of the node groups gpu-a, gpu-b, gpu-c failed\n" in answer
+    assert answer.count("quota and capacity") == 1
