@@ -4,6 +4,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.reporters.cluster_autoscaler import Distance, ScaleUpAnswer, ScaleUpObstacle
@@ -96,7 +98,9 @@ def failed_launch_answer(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
     """Report that the cloud had no capacity for a NodeClaim. Karpenter then retries with a new one."""
     why = f"the cloud had no capacity or quota for NodeClaim {answer.claim}"
     remedy = "allow more instance types, zones or capacity types in the NodePool, or check the cloud's quota"
-    return ScaleUpAnswer(KARPENTER, said, obstacles=(ScaleUpObstacle(why, remedy),))
+    obstacle = ScaleUpObstacle(why, remedy, provider_error=said.message)
+    only_code = replace(said, message=said.reason)  # tenants see the quote
+    return ScaleUpAnswer(KARPENTER, only_code, obstacles=(obstacle,))
 
 
 def is_node_initializing(labels: Mapping[str, str]) -> bool:

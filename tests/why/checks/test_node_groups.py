@@ -235,3 +235,23 @@ def test_groups_with_the_same_fault_are_named_together(why):
     answer = why([*objects, status(group("system", 1, 1, 1), *zones)])
     assert "no node: the last scale-up of each of the node groups gpu-a, gpu-b, gpu-c failed\n" in answer
     assert answer.count("quota and capacity") == 1
+
+
+def test_tenant_gets_only_the_code_of_karpenters_failed_launch():
+    objects = objects_of("from-zero")
+    events = [each for each in objects if each.get("reason") == "TriggeredScaleUp"]
+    for each in events:
+        each.update(reason="Nominated", message="Pod should schedule on: nodeclaim/gpu-x")
+    failed = events[0] | {
+        "metadata": {"name": "failed", "namespace": "default", "uid": "failed"},
+        "involvedObject": {"apiVersion": "karpenter.sh/v1", "kind": "NodeClaim", "name": "gpu-x", "uid": "x"},
+        "type": "Warning",
+        "reason": "InsufficientCapacityError",
+        "message": "NodeClaim gpu-x event: account 4711",
+    }
+    with case_of([*objects, failed], "Job/team-ml/train") as case:
+        cause = findings_of(case)[0]
+    assert "account 4711" in repr(render_finding(cause, Audience()))
+    shown = repr(render_finding(cause, Audience.for_tenant("team-ml")))
+    assert "InsufficientCapacityError" in shown
+    assert "account 4711" not in shown

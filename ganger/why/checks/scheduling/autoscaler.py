@@ -39,7 +39,7 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
     ScaleUpAnswer,
     ScaleUpObstacle,
 )
-from ganger.domain.workloads.reporters.karpenter import KARPENTER
+from ganger.domain.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import describe_pod_count, needed_pod_count, untested_remedy
@@ -349,7 +349,7 @@ def _no_scale_up_finding(
     )
     clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
     if obstacle.provider_error:
-        clause += (Private(Ref.parse(STATUS_SUBJECT), f"; its status says {obstacle.provider_error!r}", ""),)
+        clause += (_private_error(who, obstacle.provider_error),)
     commands = (obstacle.command,) if obstacle.command else ()
     return Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
@@ -362,6 +362,15 @@ def _no_scale_up_finding(
             *(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in obstacle.other_remedies),
         ),
     )
+
+
+def _private_error(who: str, error: str) -> Private:
+    """Quote a provider's error for the readers who may see where it was written."""
+    if who == KARPENTER:
+        return Private(
+            Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}"), f"; its Event says {error!r}", ""
+        )
+    return Private(Ref.parse(STATUS_SUBJECT), f"; its status says {error!r}", "")
 
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
