@@ -40,7 +40,10 @@ from ganger.whatif.unchecked import (
 from ganger.why.answer.shown_remedies import render_remedies
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.scheduling.shared_disks import findings_of_simulated_placement
+from ganger.why.checks.scheduling.shared_disks import (
+    findings_of_disks_in_use,
+    findings_of_simulated_placement,
+)
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
 from ganger.worker.batch import RequestOutcome
@@ -110,7 +113,7 @@ class Submission(NamedTuple):
             or each.code == Code.SCHEDULING_NO_SCHEDULER
         ]
         if placed >= min(self.needed, case.job.needed or self.needed):
-            return True, [*lasting, *findings_of_simulated_placement(case)]
+            return True, [*lasting, *findings_of_simulated_placement(case), *findings_of_disks_in_use(case)]
         found = findings_of(case) if complete and case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
         late = [

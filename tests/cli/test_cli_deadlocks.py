@@ -13,6 +13,7 @@ DISK = "pytorch-one-node-volume"
 VOLCANO = "volcano-hides-from-autoscaler"
 OWN_PODS = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "new"}}}
 REQUIRED = {"requiredDuringSchedulingIgnoredDuringExecution": [OWN_PODS]}
+WITH_HOST_PORT = {"name": "main", "image": "app:1", "ports": [{"containerPort": 80, "hostPort": 80}]}
 SPREAD = {**OWN_PODS, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}
 
 
@@ -94,6 +95,7 @@ def test_a_terminating_member_is_awaited(why):
         (1, {"affinity": {"podAffinity": REQUIRED}}, ("", ""), "^Job ml/new would start"),
         (1, {"affinity": {"podAntiAffinity": REQUIRED}}, ("", ""), "would not start.*anti-affinity"),
         (1, {"topologySpreadConstraints": [SPREAD]}, ("", ""), "would not start.*spread constraint"),
+        (1, {"containers": [WITH_HOST_PORT]}, ("", ""), "would not start.*same host port"),
         (1, {}, ("", ""), "^Cannot tell.*pod affinity"),
     ],
 )
@@ -102,6 +104,16 @@ def test_whatif_knows_whether_pods_can_share_a_volume(whatif, gpus, spec, edit, 
     volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "corpus"}}]
     pod = template({"cpu": "4", "nvidia.com/gpu": gpus}, volumes=volumes, **spec)
     assert re.search(expected, whatif(cluster, "batch/v1", parallelism=2, completions=2, template=pod))
+
+
+@pytest.mark.parametrize(
+    ("node", "expected"),
+    [("gpu-2", "^Job ml/new would start"), ("gpu-1", "^Cannot tell.*speech-master-0 uses it on gpu-2")],
+)
+def test_whatif_sees_that_another_job_has_the_disk(whatif, node, expected):
+    volumes = [{"name": "data", "persistentVolumeClaim": {"claimName": "corpus"}}]
+    pod = template({"cpu": "1"}, volumes=volumes, nodeSelector={"kubernetes.io/hostname": node})
+    assert re.search(expected, whatif(saved(DISK), "batch/v1", template=pod))
 
 
 @pytest.mark.slow(one_in=4)

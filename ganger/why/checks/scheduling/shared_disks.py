@@ -1,4 +1,4 @@
-"""Pods of one job that share a ReadWriteOnce disk. They can run together only on one node."""
+"""Pods that share a ReadWriteOnce disk. They can run together only on one node."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -66,6 +66,41 @@ def findings_of_simulated_placement(case: Case) -> Iterator[Finding]:
         else:
             doubt = f"{placement}; a required pod affinity would keep them on the same node"
         yield replace(_finding(whole, key, users, doubt), status=Effect.UNKNOWN)
+
+
+def findings_of_disks_in_use(case: Case) -> Iterator[Finding]:
+    """Yield a doubt for each disk of a simulated Pod that an earlier job uses on another node."""
+    for key, (pod, holder) in _claims_used_on_other_nodes(case).items():
+        claim = Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}")
+        use = claim, " is ReadWriteOnce, and ", Ref.parse(holder.subject), f" uses it on {holder.node}"
+        wait = f"; on {pod.node}, the new Pod would wait until the volume is free"
+        cure = "; to run both, keep them on one node, or use a ReadWriteMany volume"
+        yield Finding(
+            code=Code.SCHEDULING_SHARED_DISK,
+            status=Effect.UNKNOWN,
+            summary=("when its volume will be free",),
+            clauses=((*use, wait, cure),),
+        )
+
+
+def _claims_used_on_other_nodes(case: Case) -> dict[str, tuple[Pod, Pod]]:
+    """Return a new Pod of the job and the first user of its disk, by claim, if their nodes differ."""
+    own = {pod.key for pod in case.job.pods}
+    new_users: dict[str, list[Pod]] = {}
+    for pod in case.job.bound:
+        if pod.spec.volumes and pod.manifest > (case.forked_at or 0):
+            for key in pod.spec.volumes.claim_keys(pod.key):
+                new_users.setdefault(key, []).append(pod)
+    conflicts = {}
+    for key, pods in new_users.items():
+        if not _is_one_node_disk(case, key):
+            continue
+        users = (case.state.pods[each] for each in case.state.claims.cluster.users.get(key, ()))
+        staying = (each for each in users if each.deletion is None)
+        holder = min(staying, key=lambda each: (each.phase != "Running", each.manifest), default=pods[0])
+        if holder.key not in own and (apart := [pod for pod in pods if pod.node != holder.node]):
+            conflicts[key] = apart[0], holder
+    return conflicts
 
 
 def shared_disk_fault(case: Case, pod: Pod, event: Quoted | None) -> PodFault | None:
