@@ -9,19 +9,23 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.admit import Change
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
 from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_scope import has_listed_all, is_redacted, lacks_other_namespaces
 from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.domain.workloads.user_job_kinds import is_job_kind_manifest, job_kind_events, job_kinds_among
 from ganger.domain.workloads.validation.batch_rules import (
     cron_time_zone_faults,
 )
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid, unknown_field_warnings
+from ganger.domain.workloads.validation.operators.registry import check_update_of_running_job
 from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
 from ganger.whatif.manifest_checks import validate_submitted_manifest
@@ -50,7 +54,12 @@ def apply_to_fork(
         if not is_job_of_unknown_kind(each, readers)
     ]
     for manifest in named:
-        validate_submitted_manifest(manifest, readers, is_accepted=_subject_of(manifest) in accepted)
+        validate_submitted_manifest(
+            manifest,
+            readers,
+            is_accepted=_subject_of(manifest) in accepted,
+            is_running=_is_running_job(cluster, manifest),
+        )
     _validate_namespaces(cluster.state, named)
     named = [_with_server_defaults(cluster, each) for each in named]
     outcomes = cluster.apply(
@@ -68,6 +77,15 @@ def apply_to_fork(
                 _apply_read_only_kind(cluster, declared, manifest, _subject_of(manifest) in accepted)
             )
     return outcomes
+
+
+def _is_running_job(cluster: Cluster, manifest: dict[str, Any]) -> bool:
+    """Return whether the cluster has this job, with a Pod on a node."""
+    kind = qualified_kind(manifest)
+    if not is_job_kind(kind) or not (jobs := cluster.state.read_objects.get(kind)):
+        return False
+    ref = Ref(manifest["kind"], _namespace_of(manifest), manifest_name(manifest))
+    return ref.key in jobs and bool(view_of(cluster.state, cluster.manifests_at, ref).bound)
 
 
 def _subject_of(manifest: dict[str, Any]) -> str:
@@ -164,6 +182,9 @@ def _apply_read_only_kind(
     cluster.append(
         events_for_read_only_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
+    if existing is not None:
+        updated = cluster.state.read_objects[declared.name][key]
+        warnings = [*warnings, *check_update_of_running_job(manifest, existing.manifest, updated.manifest)]
     change: Change = "created" if existing is None else "configured"
     ignored = unknown_field_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

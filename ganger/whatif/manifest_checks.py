@@ -25,7 +25,11 @@ _OLD_ZONE: Final = "US/Pacific"
 
 
 def validate_submitted_manifest(
-    manifest: Mapping[str, Any], readers: ReadersByKind = READER_OF, *, is_accepted: bool = False
+    manifest: Mapping[str, Any],
+    readers: ReadersByKind = READER_OF,
+    *,
+    is_accepted: bool = False,
+    is_running: bool = False,
 ) -> None:
     """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods.
 
@@ -38,7 +42,7 @@ def validate_submitted_manifest(
         found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
         raise_if_invalid(manifest, found or _time_zone_faults(manifest), hint)
     raise_if_invalid(manifest, _pod_count_faults(manifest, readers), hint)
-    raise_if_operator_refuses(manifest, is_accepted=is_accepted)
+    raise_if_operator_refuses(manifest, is_accepted=is_accepted, is_running=is_running)
 
 
 def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:

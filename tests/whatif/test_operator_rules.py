@@ -7,8 +7,10 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.validation.operators.registry import operator_doubts
+from ganger.testing.manifests import pod
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from support.commands.cli_world import Ganger
+from support.objects.submitted_jobs import cluster_of
 from support.objects.submitted_manifests import manifest
 
 CLUSTER, JOB, SERVICE, LWS = "RayCluster", "RayJob", "RayService", "LeaderWorkerSet"
@@ -179,3 +181,27 @@ def test_start_is_unknown_only_if_validity_depends_on_the_cluster(
     _, out, _ = Ganger(capsys, monkeypatch)("whatif", "-f", str(change), "--from", str(dump), "-o", "json")
     assert json.loads(out)["submitted"][0]["starts"] is starts
     assert text in out
+
+
+@pytest.mark.parametrize(
+    ("node", "changes", "text"),
+    [
+        ("n0", {}, "runs already, but KubeRay 1.7 would refuse this manifest: metadata.name"),
+        ("n0", {f"{WORKER}.minReplicas": 3, f"{WORKER}.maxReplicas": 2}, "is invalid: spec.workerGroupSpecs"),
+        (None, {}, "is invalid: metadata.name"),
+    ],
+)
+def test_a_running_job_is_refused_only_for_a_new_fault(node, changes, text, tmp_path, capsys, monkeypatch):
+    identity = {"name": "a" * 54, "uid": "ray"}
+    old = {"metadata": {**identity, "namespace": "default"}}
+    head = pod("head", node=node, namespace="default")
+    head["metadata"]["ownerReferences"] = [
+        {"apiVersion": "ray.io/v1", "kind": CLUSTER, "controller": True, **identity}
+    ]
+    dump, change = tmp_path / "cluster.json", tmp_path / "job.json"
+    dump.write_text(
+        json.dumps({"apiVersion": "v1", "kind": "List", "items": cluster_of(job_of(CLUSTER, old), head)})
+    )
+    change.write_text(json.dumps(job_of(CLUSTER, old | changes)))
+    _, out, err = Ganger(capsys, monkeypatch)("whatif", "-f", str(change), "--from", str(dump))
+    assert text in " ".join((out + err).split())

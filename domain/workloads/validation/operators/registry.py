@@ -5,6 +5,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission.api_types.go_types import to_plain_json
 from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.errors import FieldError
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.validation.manifest_faults import embedded_objects, raise_if_invalid
 from ganger.domain.workloads.validation.operators import (
@@ -47,11 +48,12 @@ _RULES: Final = {
 _METADATA: Final[Schema] = {"name": str, "annotations": STRINGS, "labels": STRINGS}
 
 
-def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool) -> None:
+def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool, is_running: bool) -> None:
     """Raise BadRequest if a job, whose Pod templates are valid, breaks a rule of its operator.
 
     If it passed a dry run (`is_accepted`), the cluster's own CRD and webhook have judged it.
     A dry run asks no controller, and does not judge wrapped jobs.
+    If the job `is_running`, the rules of its controller are left to `check_update_of_running_job`.
     """
     for job, rules in _jobs_with_rules(manifest):
         hint = f" (by the rules of {rules.operator})"
@@ -60,10 +62,38 @@ def raise_if_operator_refuses(manifest: Mapping[str, Any], *, is_accepted: bool)
         if is_judged:
             errors = (each for each in errors if each.reason != "FieldValueNotSupported")
         raise_if_invalid(manifest, errors, hint)
-        if rules.controller_faults is not None:
+        if rules.controller_faults is not None and not is_running:
             raise_if_invalid(manifest, rules.controller_faults(job), hint)
         if rules.webhook_faults is not None and not is_judged:
             raise_if_invalid(manifest, rules.webhook_faults(job), hint)
+
+
+def check_update_of_running_job(
+    manifest: Mapping[str, Any], before: Mapping[str, Any], after: Mapping[str, Any]
+) -> list[str]:
+    """Raise BadRequest for a fault that the update adds, and return a warning for each other fault.
+
+    An older controller may have accepted those. `before` and `after` have only the fields that a log stores.
+    """
+    if not (found := _controller_faults(manifest)):
+        return []
+    added = _controller_faults(after).keys() - _controller_faults(before).keys()
+    warnings = []
+    for fault, operator in found.items():
+        if fault in added:
+            raise_if_invalid(manifest, [fault], f" (by the rules of {operator})")
+        warnings.append(f"the job runs already, but {operator} would refuse this manifest: {fault}")
+    return warnings
+
+
+def _controller_faults(manifest: Mapping[str, Any]) -> dict[FieldError, str]:
+    """Return each fault that a controller finds, with the name of its operator."""
+    return {
+        fault: rules.operator
+        for job, rules in _jobs_with_rules(manifest)
+        if rules.controller_faults is not None
+        for fault in rules.controller_faults(job)
+    }
 
 
 def operator_doubts(manifest: Mapping[str, Any]) -> Iterator[str]:
