@@ -70,6 +70,8 @@ def findings_of_simulated_placement(case: Case) -> Iterator[Finding]:
 
 def findings_of_disks_in_use(case: Case) -> Iterator[Finding]:
     """Yield a doubt for each disk of a simulated Pod that an earlier job uses on another node."""
+    if case.state.observed is None or not case.state.volumes.claims:
+        return
     for key, (pod, holder) in _claims_used_on_other_nodes(case).items():
         claim = Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}")
         use = claim, " is ReadWriteOnce, and ", Ref.parse(holder.subject), f" uses it on {holder.node}"
