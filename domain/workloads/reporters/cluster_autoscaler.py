@@ -37,6 +37,8 @@ class ScaleUpObstacle(NamedTuple):
     command: str = ""
     other_remedies: tuple[str, ...] = ()
     provider_error: str = ""
+    is_certain: bool = True
+    """False if nodes may still come, in a way that ganger does not read."""
 
 
 class ScaleUpAnswer(NamedTuple):
@@ -122,9 +124,10 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
             CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),)
         )
     if not event.reason and (request := _CONSUMES.search(event.message)):
-        why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods"
+        why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods, and it was not read"
         remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, create a new one"
-        return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, obstacles=(ScaleUpObstacle(why, remedy),))
+        obstacle = ScaleUpObstacle(why, remedy, is_certain=False)
+        return ScaleUpAnswer(CLUSTER_AUTOSCALER, event, obstacles=(obstacle,))
     return ScaleUpAnswer(CLUSTER_AUTOSCALER, event) if event.reason == REFUSAL else None
 
 

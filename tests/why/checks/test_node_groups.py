@@ -67,6 +67,12 @@ def test_recorded_cluster_gets_its_true_cause(why, name):
     assert_expected_answer(name, why(objects_of(name)))
 
 
+def test_unread_provisioning_request_may_still_bring_nodes(why):
+    answer = why(objects_of("provreq"))
+    assert answer.startswith("Job team-ml/train has not started: it needs new nodes")
+    assert "ProvisioningRequest train gets nodes for these Pods, and it was not read" in answer
+
+
 GPU_GROUPS = {
     "expendable": (0, 0, 8),
     "from-zero": (0, 4, 8, "InProgress"),

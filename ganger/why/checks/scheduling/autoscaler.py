@@ -351,7 +351,7 @@ def _no_scale_up_finding(
     if obstacle.provider_error:
         clause += (_private_error(who, obstacle.provider_error),)
     commands = (obstacle.command,) if obstacle.command else ()
-    return Finding(
+    found = Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
         status=Effect.BLOCKS,
         summary=(f"{describe_pod_count(case, count)} cannot get a new node",),
@@ -362,6 +362,9 @@ def _no_scale_up_finding(
             *(Remedy(kind=Fix.SCALE_UP, phrase=(each,)) for each in obstacle.other_remedies),
         ),
     )
+    if obstacle.is_certain:
+        return found
+    return replace(found, summary=("it needs new nodes",), clauses=((obstacle.why,),), is_unmodelled=True)
 
 
 def _private_error(who: str, error: str) -> Private:
