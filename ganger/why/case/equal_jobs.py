@@ -148,9 +148,8 @@ def _templates_equality_key(case: Case) -> Hashable:
     assert top.facts is not None
 
     def without_job_name(role: PodRole) -> PodRole:
-        if (
-            role.naming and role.owner != STATEFUL_SET_OWNER
-        ):  # there, names choose claims, and can be too long
+        # The name of a StatefulSet chooses its claims, and can be too long.
+        if role.naming and role.owner != STATEFUL_SET_OWNER:
             role = role._replace(naming=role.naming._replace(name=""))
         if role.template is None:
             return role
