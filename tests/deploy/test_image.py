@@ -115,7 +115,7 @@ def _wait_for_ok(client: httpx2.Client, url: str, user: str | None = None) -> No
 
 
 def _grant_for(path: str, query: dict[str, str]) -> tuple[str, str, str]:
-    *_, group, _, resource = path.split("/")
+    *_, group, _, resource = re.sub(r"/namespaces/[^/]+/", "/", path).split("/")
     return "watch" if "watch" in query else "list", "" if group == "api" else group, resource
 
 
