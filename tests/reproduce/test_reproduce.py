@@ -76,6 +76,17 @@ def jobs_of(dump):
     return jobs
 
 
+def whole_jobs_of(dump):
+    """Yield the objects of each job. A PodGroup that has lost its owner is still a part of its Pods' job."""
+    jobs = jobs_of(dump)
+    present = set(map(name_of, dump["items"]))
+    for job, names in jobs.items():
+        if names.isdisjoint(present):  # the gang of a Kueue Workload has no object of its own
+            yield names | {("Workload", job.namespace, job.name)}
+        elif not any(names < other for other in jobs.values()):
+            yield names
+
+
 def nodes_with_pods(dump):
     for name in names_of(dump, "Node"):
         on_node = (each for each in dump["items"] if each.get("spec", {}).get("nodeName") == name)
@@ -100,7 +111,7 @@ def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, nam
         assert own <= set(map(name_of, small["items"]))
         # The jobs of its gang stay too, even if the label that joined them is then removed.
         of_gang = set().union(*(names for names in jobs.values() if names & jobs[job]))
-        for names in filter(of_gang.isdisjoint, [*jobs_of(small).values(), *nodes_with_pods(small)]):
+        for names in filter(of_gang.isdisjoint, [*whole_jobs_of(small), *nodes_with_pods(small)]):
             fewer = [each for each in small["items"] if name_of(each) not in names]
             assert printed_answer(ganger, small | {"items": fewer}, job) != answer, names
 
