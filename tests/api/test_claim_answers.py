@@ -62,6 +62,7 @@ def _check_pod(pod: Pod, answer: dict[str, Any]) -> None:
         assert "claim " in answer["cause"]["text"].lower()
 
 
+@pytest.mark.slow
 def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     gang = group("g", 1), disk_user("p", "x", group="g")
     api.served.cluster.apply([*GPU_NODE, delayed_class("broken"), disk_claim("x", "broken"), *gang])
@@ -87,6 +88,7 @@ def test_a_gang_which_waits_for_its_volume_has_not_started(api: Api) -> None:
     assert (int(row["Created"]), int(row["Bound"])) == (1, 0)
 
 
+@pytest.mark.slow
 def test_why_gives_a_cause_not_a_wait_for_a_preemption_without_victims(
     api: Api, sqlite_store: Store, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

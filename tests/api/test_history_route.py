@@ -43,6 +43,7 @@ def _pages(api, query, cursor="after"):
     return items
 
 
+@pytest.mark.slow
 def test_story_view_groups_events_and_explains_the_wait_on_page_one(waited):
     page = waited.get(f"{HISTORY}?view=story")
     assert [(each["type"], each["count"], "findings" in each) for each in page["items"]] == [
@@ -113,6 +114,7 @@ def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
     assert "urgent-19" in texts[-1]
 
 
+@pytest.mark.slow
 def test_history_separates_recreated_objects_of_the_same_name_by_uid(api):
     cluster, uids = api.served.cluster, []
     for _ in range(3):
@@ -157,6 +159,7 @@ def test_invalid_history_query_returns_400_naming_the_parameter(api, query):
     assert query.partition("=")[0] in message
 
 
+@pytest.mark.slow
 def test_a_tenant_gets_no_name_of_another_namespace(waited, tmp_path):
     waited.served.cluster.apply([pod("zzwaits", cpu="500", namespace="other"), pod("mine", cpu="500")])
     _wait(waited, 1)

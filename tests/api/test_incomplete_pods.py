@@ -23,6 +23,7 @@ def condition_reasons(shown: dict[str, Any]) -> list[str]:
     return [each["reason"] for each in shown["status"].get("conditions", ())]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("query", "reasons"),
     [

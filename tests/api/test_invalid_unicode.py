@@ -41,6 +41,7 @@ BODIES = [
 ]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("method", "path", "media_type", "body"), BODIES)
 def test_lone_surrogate_anywhere_in_a_request_body_returns_400(
     api: Api, method: str, path: str, media_type: str, body: str

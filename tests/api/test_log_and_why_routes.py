@@ -131,6 +131,7 @@ def test_history_is_filtered_by_since_until_after_and_limit(api: Api) -> None:
     assert positions("after=1&limit=1") == [2]
 
 
+@pytest.mark.slow
 def test_unchanged_history_returns_304_for_a_matching_etag(rejected: Api) -> None:
     path = f"{GANG}/history"
     tag = rejected.client.get(path).headers["etag"]

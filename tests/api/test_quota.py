@@ -113,6 +113,7 @@ def test_simulated_cluster_has_a_no_queues_note_and_no_quota_link(api):
     assert "/ui/quota" not in api.client.get("/ui").text
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("left_out", "note", "figures"),
     [
@@ -150,6 +151,7 @@ def test_cohorts_with_a_parent_cycle_get_a_note_and_no_quota_numbers(api, tmp_pa
     assert "no figures" in Page(api.client.get("/ui/quota").text).text
 
 
+@pytest.mark.slow
 def test_deleted_jobs_preemption_and_earlier_quota_use_remain_queryable(api, tmp_path):
     before, after = (_objects("preempts-newest", moment) for moment in ("before", "after"))
     jobs = [each for each in after if each["kind"] in ("Job", "Workload")]
@@ -202,6 +204,7 @@ def test_tenant_sees_only_its_own_queues_and_their_cohorts(api, tmp_path):
     assert "in your namespaces" in nothing["notes"][0]
 
 
+@pytest.mark.slow
 def test_a_tenant_does_not_learn_which_job_has_preempted_its_own(api, tmp_path):
     _, objects = _split_tenants(_objects("preempts-newest"))
     require_tokens(api, tmp_path, ada={"namespaces": ["zzteam"]}, root={"namespaces": ["*"]})

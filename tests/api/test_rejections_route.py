@@ -40,6 +40,7 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
     assert last_page == api.get(f"{ROUTE}?object=po/theirs&namespace=lab&reason=too many pods")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("query", "code", "message"),
     [

@@ -242,6 +242,7 @@ def test_why_resolves_custom_kinds_by_discovery_and_never_lists_secrets(ganger: 
         assert (refused.code, "needs `list` on sweeps.lab.example.com" in refused.err) == (2, True)
 
 
+@pytest.mark.slow
 def test_why_gives_the_same_output_from_a_dump_as_from_the_api_server(ganger: Ganger, folder: Path) -> None:
     file = folder / "dump.json"
     with lab_server().running() as server:

@@ -142,6 +142,7 @@ def test_apply_error_names_the_file_document_and_line(ganger: Ganger, folder: Pa
     )
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("words", "error"),
     [

@@ -31,6 +31,7 @@ def _whatif(ganger, *source):
     return " ".join((answer.out + answer.err).split())
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "text",
     [

@@ -66,6 +66,7 @@ def test_backup_and_restore_work_through_stdout_and_stdin(
     assert cut.stderr.endswith(b"its beginning is missing\n")
 
 
+@pytest.mark.slow
 def test_existing_backup_is_replaced_only_by_a_complete_one(
     memory_cluster: MemoryCluster, ganger: Ganger, folder: Path
 ) -> None:

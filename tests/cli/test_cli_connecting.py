@@ -90,6 +90,7 @@ def test_every_command_that_reads_a_cluster_honours_the_as_flag(
     assert {request.headers["impersonate-user"] for request in cluster.requests} == {"jane"}
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("line", "told"),
     [

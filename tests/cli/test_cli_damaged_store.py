@@ -65,6 +65,7 @@ def server_of(location, *, read_only=True):
             yield api
 
 
+@pytest.mark.slow
 def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
     cluster, store, location, ganger
 ):
@@ -92,6 +93,7 @@ def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
         wait_for(lambda: 'unverified_events{cluster="default"} 0' in api.client.get("/metrics").text)
 
 
+@pytest.mark.slow
 @on_sqlite
 def test_server_that_may_not_mark_reports_damage_until_a_repair(cluster, store, location, monkeypatch):
     monkeypatch.setattr(Store, "open_writable_twin", lambda _: Store(location, create=False, read_only=True))
@@ -112,6 +114,7 @@ def test_damage_after_the_newest_snapshot_stops_the_start(cluster, store):
         Api(store)
 
 
+@pytest.mark.slow(one_in=3)
 @on_sqlite
 @pytest.mark.parametrize("position", [3, 11])
 @pytest.mark.parametrize("command", ["log prune --before 9", "db backup file", "log verify"])
@@ -123,6 +126,7 @@ def test_command_marks_the_damage_and_names_the_way_out(cluster, store, ganger, 
     assert read_damage_marks(store)["default"].startswith(f"position {position}: ")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("location", "damage", "kept", "loss"),
     [
@@ -151,6 +155,7 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     ganger.out("--store", "new.db", "log", "verify")
 
 
+@pytest.mark.slow
 @on_sqlite
 def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location, ganger):
     assert "was cut" not in ganger.error("why", "pod/never")
@@ -166,6 +171,7 @@ def test_object_that_a_prune_removed_gets_the_date_of_the_cut(cluster, location,
                 assert (reply.status_code, hint in reply.text) == (404, True), reply.url
 
 
+@pytest.mark.slow
 def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, store):
     line = cluster.log.get(3).line
     replace_line(store, 3, b"{}")
@@ -177,6 +183,7 @@ def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, sto
     assert read_damage_marks(store) == {}
 
 
+@pytest.mark.slow
 def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluster, store, ganger):
     ganger.out("log", "prune", "--before", "12")
     cluster.delete([(NODE, "n0")])

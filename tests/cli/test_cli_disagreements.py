@@ -115,6 +115,7 @@ def test_disagreements_output_matches_the_example_in_the_docs(ganger: Ganger, re
     assert indent(result.out, "    ") in PAGE.read_text(), result.out
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("before", "seen"),
     [

@@ -69,6 +69,7 @@ def copied(folder: Path) -> Path:
     return folder
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", INCIDENTS)
 def test_committed_incident_log_has_the_same_events_as_a_regenerated_one(name: str, made: Path) -> None:
     """The committed logs have older schema versions, so their decoded events are compared."""

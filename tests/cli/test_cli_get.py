@@ -68,6 +68,7 @@ def test_get_prints_golden_tables_of_pods_podgroups_and_nodes(
     golden(f"get-{request.node.callspec.id}", table)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "kind", ["priorityclasses", "poddisruptionbudgets", "namespaces", "workloads", "compositepodgroups"]
 )

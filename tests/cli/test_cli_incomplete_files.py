@@ -28,6 +28,7 @@ def of_kind(objects, *kinds):
     return [each for each in objects if each["kind"] in kinds]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mask", ["***HIDDEN***", "***TOKEN_IP_1A2B3C***:80"])
 def test_a_mask_without_quotes_is_text(ganger, tmp_path, gang, mask):
     for each in of_kind(gang, "Pod"):
@@ -63,6 +64,7 @@ def test_whatif_cannot_tell_if_an_unreadable_object_may_decide(ganger, tmp_path,
     assert f"some {kind}s could not be read" in answer.unwrapped
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("path", "text", "expected"),
     [

@@ -124,12 +124,14 @@ def test_the_hint_restores_the_backup(ganger: Ganger) -> None:
     assert ganger.out("log", "head", "--store", "restored.db") == ganger.out("log", "head", "log.jsonl")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("command", ["why --store", "simulate", "whatif -f"])
 def test_a_log_in_the_wrong_place_gets_hints_that_read_it(ganger: Ganger, command: str) -> None:
     hints = hints_in(ganger.error(*command.split(), "log.jsonl"))
     assert [ganger(*hint).code for hint in hints] == [0, 0, 0]
 
 
+@pytest.mark.slow
 def test_plan_takes_only_a_log_from_standard_input(ganger: Ganger) -> None:
     plan = ("plan", "--workers", "1", "--policy", "kube-scheduler", "-")
     assert "2h59m" in ganger(*plan, stdin=Path("log.jsonl").read_text()).out
@@ -154,6 +156,7 @@ def test_an_exported_log_is_redacted_into_another_file(ganger: Ganger) -> None:
     assert ganger("replay", "redacted.jsonl").code == 0
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("first", "second", "created"),
     [
@@ -169,6 +172,7 @@ def test_simulate_keeps_dates(ganger: Ganger, folder: Path, first: str, second: 
     assert f'"creationTimestamp": "{created}"' in ganger.out("get", "podgroup", "second", "-o", "json")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "command",
     [

@@ -127,6 +127,7 @@ def test_serve_refuses_both_a_file_and_a_store(ganger):
     assert "give only one of --store" in error
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("file", "rest_s", "schedules", "warnings"),
     [

@@ -37,6 +37,7 @@ def under_gpu_policy(case):
     )
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("name", "job"), [("service", TRAIN), ("stalled", TRAIN), ("anti", "PodGroup/default/train")]
 )
@@ -106,6 +107,7 @@ def test_queue_shows_the_priority_of_a_workload_and_puts_a_deactivated_one_last(
     assert (rows[:2], rows[-1][0]) == ([("mhigh", 1, 100), ("zold", 2, 0)], "off")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("name", "namespace", "outlook", "words"),
     [

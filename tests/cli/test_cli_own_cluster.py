@@ -199,6 +199,7 @@ def test_kubectl_finds_the_plugin(folder: Path) -> None:
     assert "PodGroup default/llama is " in done.stdout
 
 
+@pytest.mark.slow
 def test_why_at_a_past_time_uses_nodes_from_another_file(ganger: Ganger, folder: Path) -> None:
     """A recording that begins late does not describe the Nodes, but they were there."""
     changes = read_changes(RECORDINGS / "gang-lacks-gpus.jsonl")

@@ -49,6 +49,7 @@ def test_since_and_until_give_the_same_output_from_server_and_store(
     assert ganger(*words).out != ganger(*line.split(), "--since", "90m").out
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("line", ["timeline -o json", "diff", "log export"])
 def test_from_and_to_are_aliases_of_since_and_until(ganger: Ganger, hourly: MemoryCluster, line: str) -> None:
     answer = ganger(*line.split(), "--from", "-150m", "--to", "-30m")
@@ -56,6 +57,7 @@ def test_from_and_to_are_aliases_of_since_and_until(ganger: Ganger, hourly: Memo
     assert answer == ganger(*line.split(), "--since", "150m", "--until", "30m")
 
 
+@pytest.mark.slow
 def test_mcp_report_and_history_tools_filter_by_period(hourly: MemoryCluster, folder: Path) -> None:
     with in_process(store=folder / "ganger.db") as agent:
         assert agent.ask("report", since="150m", until="30m")["total"]["jobs"] == 2

@@ -2,6 +2,7 @@
 
 from contextlib import closing
 
+import pytest
 from alembic import command
 
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
@@ -22,6 +23,7 @@ def downgrade(store):
         command.downgrade(config, "0010")
 
 
+@pytest.mark.slow
 def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger, monkeypatch):
     monkeypatch.setenv("GANGER_STORE", location)
     monkeypatch.setattr("ganger.worker.prepare_upgrade.OLD_SPACING", 2)

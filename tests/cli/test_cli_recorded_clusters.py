@@ -6,6 +6,7 @@ from support.commands.cli_world import Ganger
 from support.running.observed import RECORDINGS
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("recording", "words", "texts"),
     [
@@ -38,6 +39,7 @@ def test_why_explains_coscheduling_kueue_and_gke_recordings(
         assert text in told
 
 
+@pytest.mark.slow
 def test_why_at_an_earlier_time_notes_when_the_log_ends(ganger: Ganger) -> None:
     """An answer can be about an earlier time, when less was there."""
     path = RECORDINGS / "clusters" / "foreign" / "volcano" / "gang-lacks-gpus.jsonl"

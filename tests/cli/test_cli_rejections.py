@@ -17,6 +17,7 @@ EXAMPLES = REPO / "examples/clusters"
 NO_GPU = "Insufficient nvidia.com/gpu"
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("recording", "name", "expected"),
     [

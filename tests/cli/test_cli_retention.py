@@ -14,6 +14,7 @@ from support.running.observed import RECORDINGS
 from support.stores.drafts import draft, drafts
 
 
+@pytest.mark.slow
 def test_log_prune_removes_only_events_before_the_given_moment(ganger: Ganger) -> None:
     sample_cluster(Path.cwd()).store.close()
     assert ganger.out("log", "prune", "--before", "36500d") == "removed 0 events\n"

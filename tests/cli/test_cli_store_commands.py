@@ -106,6 +106,7 @@ def test_why_json_at_level_0_is_a_subset_of_the_default_level(
     assert whole["quorum"]["minCount"] == 2
 
 
+@pytest.mark.slow
 def test_why_lists_remedies_unless_the_deadline_is_zero(
     memory_cluster: MemoryCluster, ganger: Ganger
 ) -> None:
@@ -370,6 +371,7 @@ def test_run_and_history_give_the_reason_of_a_repeated_attempt(folder: Path, gan
     assert history.count("Insufficient cpu") == len(rejected)
 
 
+@pytest.mark.slow
 def test_run_prints_why_a_composite_pod_group_is_unschedulable(folder: Path, ganger: Ganger) -> None:
     MemoryCluster(folder).apply(
         node("n1", cpu="1"), composite("job", 1), *group_with_pods("g", 1, [2], parent="job")

@@ -133,6 +133,7 @@ def test_ui_on_a_store_rejects_unknown_cluster_and_namespace_flag(
     assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")
 
 
+@pytest.mark.slow
 def test_a_store_after_f_is_opened_as_a_store(ganger: Ganger, folder: Path, tmp_path: Path) -> None:
     (folder / "pod.json").write_text(json.dumps(pod("kept")))
     assert ganger("apply", "-f", "pod.json", "--store", "s.db", "--cluster", "lab").code == 0

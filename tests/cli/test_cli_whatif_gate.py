@@ -173,6 +173,7 @@ def test_library_whatif_cannot_tell_whether_an_unknown_kind_starts(folder):
         assert [(each.kind, each.starts) for each in cluster.whatif(MODEL).submitted] == [("Model", None)]
 
 
+@pytest.mark.slow
 def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
     with serving(memory_cluster) as url:
         codes = [ask([each], "--require-start", "--server", url).code for each in (job(gpus=0), job(gpus=99))]
@@ -181,6 +182,7 @@ def test_require_start_exits_0_1_or_2_with_a_ganger_server(ask, memory_cluster):
     assert unknown.out.startswith("Cannot tell whether Model default/owl")
 
 
+@pytest.mark.slow
 def test_require_start_understands_the_response_of_an_older_server(ask, memory_cluster, monkeypatch):
     old = json.loads(ask([job(pods=3)], "-o", "json").out)
     fields = ("kind", "namespace", "name", "starts", "findings")

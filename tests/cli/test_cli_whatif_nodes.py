@@ -121,6 +121,7 @@ def test_added_nodes_copy_daemonset_pods_but_not_the_cordon(ganger, dump):
     assert "web-" not in told.partition("Still waiting")[0]
 
 
+@pytest.mark.slow
 def test_jobs_still_waiting_are_grouped_by_cause(ganger, dump):
     waiting = [pod(f"big-{n}", gpu=9 + n) for n in range(8)]
     for n in range(6):

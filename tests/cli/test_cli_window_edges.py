@@ -22,6 +22,7 @@ def attempts(folder: Path) -> MemoryCluster:
     return cluster.apply(pod("small", gpu=1)).wait(10)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("moment", "problem", "flag"),
     [
@@ -45,6 +46,7 @@ def test_the_named_flag_brings_the_attempt_into_the_replay(
     assert json.loads(ganger.out("replay", "-", "-o", "json", stdin=window))["attempts"] == 1
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("since", ["0", "2", "4", "5", "2026-01-01T00:01:30Z"])
 def test_a_window_that_misses_nothing_has_no_warning(
     attempts: MemoryCluster, ganger: Ganger, since: str

@@ -55,6 +55,7 @@ def test_container_ports_and_probes_match_the_command_arguments(folder: Path, tm
             assert (probe.get("scheme") == "HTTPS") == (probe["port"] == "https")
 
 
+@pytest.mark.slow
 @each_variant
 def test_service_selects_a_read_only_server_with_auth_and_tls(folder: Path, tmp_path: Path) -> None:
     mount_certificate(tmp_path)

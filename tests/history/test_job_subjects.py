@@ -47,6 +47,7 @@ def count_sqlite_steps(question: Callable[[], object]) -> int:
     return len(steps)
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     "children",
     [
@@ -78,6 +79,7 @@ def test_deleted_children_are_found(store: Store, children: list[Manifest]) -> N
     assert set(subjects_of_job(record.cluster, TRAIN)) == {TRAIN.subject, *expected}
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", ["SparkApplication", "Experiment"])
 def test_some_kinds_may_have_their_name_anywhere_in_that_of_a_pod(store: Store, kind: str) -> None:
     record = Advising(store, node("n1"))

@@ -124,6 +124,7 @@ def test_object_that_was_created_again_is_updated(sqlite_store):
     assert values(record.cluster) == [("32", "16")]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("has_index", [True, False], ids=["with index", "without index"])
 def test_old_value_can_be_older_than_the_week(store, has_index):
     record = ChangingCluster(store, node("n", cpu="8"), quota(32))

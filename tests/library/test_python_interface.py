@@ -131,6 +131,7 @@ def test_a_running_cluster_is_listed_once_for_several_questions(ganger, folder):
     assert cluster.why(f"{first.kind}/{first.name}").object.name == first.name
 
 
+@pytest.mark.slow
 def test_opened_store_is_not_modified_and_shows_later_writes(ganger, tmp_path):
     store = tmp_path / "lab.db"
     ganger("--store", store, "--cluster", "lab", "apply", "-f", REPO / "examples/quickstart/train.yaml")

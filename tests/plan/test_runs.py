@@ -69,6 +69,7 @@ def test_rerun_of_simulated_store_or_its_trace_reproduces_recorded_waits(tmp_pat
     assert run(load_of_trace(trace).with_speedup(3), policy).wait_seconds == was.wait_seconds
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("name", "jobs"),
     [

@@ -120,6 +120,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("name", CASES)
 def test_queue_settings_give_hand_computed_waits_and_preemptions(name):
     queues, jobs, waits, preemptions = CASES[name]

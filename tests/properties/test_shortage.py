@@ -40,6 +40,7 @@ WORDS_FOR_TAINTS = {
 }
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("seed", sorted({*range(rounds(5, ci=40, full=600)), *FOUND_FAULTS}))
 def test_the_shown_shortage_follows_from_the_manifests(seed):
     sums = RoomSums(CrowdedPools(seed).objects)
@@ -71,6 +72,7 @@ def test_why_answers_for_every_object(seed):
                 assert ref.name in str(render_why(answer))
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", sorted({*range(rounds(2, ci=8, full=60)), 30, 35}))
 def test_no_room_from_other_jobs_helps_a_job_that_exceeds_empty_nodes(seed):
     sums = RoomSums(CrowdedPools(seed).objects)

@@ -85,6 +85,7 @@ def test_recorded_advice_survives_and_replays_after_each_prune(sqlite_store: Sto
         assert why(cluster, POD, key).summary
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("cpu", "agrees"), [("1", False), ("100", True), ("1000", True)])
 def test_why_agreement_with_scheduler_is_unchanged_after_pruning(
     sqlite_store: Store, cpu: str, agrees: bool

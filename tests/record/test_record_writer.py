@@ -111,6 +111,7 @@ def test_relist_of_unchanged_objects_emits_no_events(path: Path) -> None:
             ] == []
 
 
+@pytest.mark.slow(one_in=5)
 @EACH_RECORDING
 @given(data=st.data())
 @settings(max_examples=rounds(2, full=100))
@@ -128,6 +129,7 @@ def test_journal_is_empty_after_all_objects_are_deleted(path: Path, data: st.Dat
     assert len(memory) == 0
 
 
+@pytest.mark.slow(one_in=5)
 @EACH_RECORDING
 def test_empty_relists_delete_all_recorded_pods_groups_and_nodes(path: Path, sqlite_store: Store) -> None:
     log, observations = EventLog(sqlite_store, "c"), _recording(path)
@@ -206,6 +208,7 @@ def test_failed_commit_is_rolled_back_and_can_be_retried(
         assert event_keys(call()) == [expected]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     "bad",
     [

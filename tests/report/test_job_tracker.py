@@ -147,6 +147,7 @@ def test_saved_tracker_retains_nothing_of_finished_jobs():
     assert b"team" not in tracker.serialize_checkpoint()
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("name", "expected"),
     [

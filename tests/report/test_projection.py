@@ -184,6 +184,7 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
     assert_equals_full_fold(open_cluster(other))
 
 
+@pytest.mark.slow
 def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batches, folded_positions):
     log = filled_log(sqlite_store, batches[:-9])
     with closing(open_store(str(sqlite_path), create=False, read_only=True)) as store:
@@ -197,6 +198,7 @@ def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batc
         assert build_timeline(reader) == timeline
 
 
+@pytest.mark.slow
 def test_a_prune_leaves_nothing_to_fold(store, batches, folded_positions):
     log = filled_log(store, batches)
     caches.build_caches(store, "default")
@@ -229,6 +231,7 @@ def test_a_restarted_prune_folds_no_event_twice(store, batches, folded_positions
     assert execute_sql(store, "DELETE FROM report_jobs WHERE number < 0") == 0
 
 
+@pytest.mark.slow
 def test_a_prune_is_not_resumed_if_the_retention_has_grown(sqlite_store, batches):
     log, _ = log_with_interrupted_prune(sqlite_store, batches)
     time = log.get(100).at
@@ -236,6 +239,7 @@ def test_a_prune_is_not_resumed_if_the_retention_has_grown(sqlite_store, batches
     assert log.head_before_start().at == time
 
 
+@pytest.mark.slow
 def test_a_prune_ignores_a_damaged_draft(sqlite_store, batches):
     log, cut = log_with_interrupted_prune(sqlite_store, batches)
     assert execute_sql(sqlite_store, "UPDATE report_jobs SET body = substr(body, 1, 99) WHERE number < 0")
@@ -244,6 +248,7 @@ def test_a_prune_ignores_a_damaged_draft(sqlite_store, batches):
     assert_equals_full_fold(open_cluster(log))
 
 
+@pytest.mark.slow
 def test_an_overdue_prune_waits_for_no_fold(sqlite_store, batches, caplog):
     log, _ = log_with_interrupted_prune(sqlite_store, batches)
     time = log.get(300).at
@@ -253,6 +258,7 @@ def test_an_overdue_prune_waits_for_no_fold(sqlite_store, batches, caplog):
     assert_equals_full_fold(open_cluster(log))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("owner", "method", "error"),
     [
@@ -298,6 +304,7 @@ def test_building_caches_replaces_what_is_damaged_or_missing(
         assert build_and_read_caches() == whole, damage
 
 
+@pytest.mark.slow
 def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch):
     monkeypatch.setattr(caches, "LOOK_EVERY_S", 0.01)
     monkeypatch.setattr(caches, "MAX_LAG_EVENTS", 1)
@@ -312,6 +319,7 @@ def test_a_writer_fills_the_caches_as_the_log_grows(store, batches, monkeypatch)
     assert_equals_full_fold(open_cluster(log))
 
 
+@pytest.mark.slow
 def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
     def two_longest_waits(jobs):
         return sorted(sum(job.lifecycle.wait_durations(0)) for job in jobs if job.ended)[-2:]
@@ -335,6 +343,7 @@ def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
         assert two_longest_waits(picked) == two_longest_waits(jobs)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("days", [5, 90, 900])
 def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days):
     gap = days * DAY // len(batches)
@@ -359,6 +368,7 @@ def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, mo
         ]
 
 
+@pytest.mark.slow
 def test_the_first_point_of_a_chart_is_cached_although_its_time_is_not_round(
     sqlite_store, batches, monkeypatch
 ):
@@ -451,6 +461,7 @@ def test_imported_record_ends_at_last_event_and_notes_pruning_and_gaps(sqlite_st
     assert build_projection(cluster, found.begin, found.begin + SECOND).notes == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("silent_s", "lasts_s", "notes"), [(29, 34, 0), (30, 5, 1)])
 def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     sqlite_store, batches, silent_s, lasts_s, notes
@@ -461,6 +472,7 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
     assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
 def test_recording_gap_that_begins_at_report_end_adds_no_note(sqlite_store, batches, early_us, notes):
     end = batches[-1].at + 5 * SECOND

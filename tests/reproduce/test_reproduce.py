@@ -97,7 +97,7 @@ def names_of(dump, kind):
     return [each["metadata"]["name"] for each in dump["items"] if each["kind"] == kind]
 
 
-@pytest.mark.slow(one_in=180, ci_one_in=60)
+@pytest.mark.slow(ci_one_in=60)
 @pytest.mark.parametrize("name", SAVED)
 def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, name):
     dump = as_list(SAVED[name])
@@ -134,6 +134,7 @@ def busy_cluster():
     return as_list([*nodes, *running, *gang("train", None, None, None)])
 
 
+@pytest.mark.slow
 def test_only_the_fields_that_matter_stay(ganger):
     small = reduced(busy_cluster()).dump
     assert names_of(small, "Node") == ["n0", "n1", "n2"]
@@ -143,12 +144,14 @@ def test_only_the_fields_that_matter_stay(ganger):
     assert phases == ["Running"] * 2
 
 
+@pytest.mark.slow
 def test_deadline_gives_the_smallest_so_far(ganger):
     result = reduced(busy_cluster(), deadline=0)
     assert (result.stopped_by, result.trials) == ("deadline", 0)
     assert printed_answer(ganger, result.dump) == printed_answer(ganger, busy_cluster())
 
 
+@pytest.mark.slow
 def test_interrupt_gives_the_smallest_so_far(ganger):
     def interrupt(trials, objects):
         if objects < 50:

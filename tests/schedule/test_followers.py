@@ -182,6 +182,7 @@ def test_why_of_blocked_leader_proves_adding_nodes_or_deleting_a_job(sqlite_stor
     assert "lowerMinimum" not in [each.kind for each in told.would_help]
 
 
+@pytest.mark.slow
 def test_a_gang_that_fits_no_empty_rack_is_promised_no_hold(sqlite_store):
     world, unit = Racks(), group_of_set("serve", 4)
     world.see(unit.job)

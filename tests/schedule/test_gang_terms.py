@@ -171,6 +171,7 @@ def test_second_wave_of_pods_is_all_or_nothing_even_without_job_object():
     assert world.run() == []
 
 
+@pytest.mark.slow(one_in=5)
 @each_way
 @pytest.mark.parametrize("annotation", [REQUIRED, KAI])
 def test_required_topology_annotation_places_gang_in_one_rack(way, annotation):

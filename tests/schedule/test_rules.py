@@ -314,6 +314,7 @@ def codes_of(cluster, kind, name):
     return [each.code for each in told.findings if not each.code.endswith("notRead")]
 
 
+@pytest.mark.slow
 def test_why_reports_binding_resource_and_minimum_findings_from_the_log(sqlite_store):
     world = short_gang()
     world.run()

@@ -572,6 +572,7 @@ def _reasons_after(world, minutes, gang):
     return {world.condition(f"ml/{gang}{index}")["reason"] for index in range(2)}
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("single_zone", [False, True])
 @pytest.mark.parametrize("order", ["!ab", "a!b", "ab!"])
 def test_equal_gangs_ask_alike_whenever_an_event_reveals_the_autoscaler(world, order, single_zone):

@@ -200,6 +200,7 @@ def test_scenario_with_true_expectations_reports_no_fault(
 # What does not
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("expected", "text"),
     [

@@ -101,6 +101,7 @@ def test_database_on_the_same_machine_has_zero_skew(store: Store) -> None:
     store.clock_skew.raise_if_skewed(wall_us, steady_us)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("off", [2 * MINUTE, -2 * MINUTE, 30 * DAY])
 def test_a_machine_with_a_wrong_clock_reads_and_does_not_write(postgres_store: Store, off: int) -> None:
     wrong = SystemClock(wall=lambda: wall_us() + off)

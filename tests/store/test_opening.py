@@ -135,6 +135,7 @@ def test_a_store_without_tables_is_upgraded(sqlite_path: Path) -> None:
     store.close()
 
 
+@pytest.mark.slow
 def test_database_server_schema_is_upgraded_only_by_explicit_upgrade(bare_postgres_url: str) -> None:
     with pytest.raises(errors.SchemaOutdated, match="run `ganger db upgrade`"):
         open_store(bare_postgres_url, create=True)
@@ -153,6 +154,7 @@ def test_schema_versions_raises_for_missing_file_and_is_current_after_upgrade(tm
     assert schema_versions(path) == (REVISION, REVISION)
 
 
+@pytest.mark.slow
 def test_upgrade_tolerates_unrelated_tables_but_rejects_name_clashes(bare_postgres_url: str) -> None:
     with psycopg.connect(bare_postgres_url.replace("+psycopg", ""), autocommit=True) as connection:
         connection.execute("CREATE TABLE customers (id int)")

@@ -58,6 +58,7 @@ def end_connections(admin: psycopg.Connection) -> None:
 # Paused processes
 
 
+@pytest.mark.slow
 def test_writer_stalled_in_transaction_is_overtaken_and_then_retries(
     open_with: Callable[..., Store],
 ) -> None:

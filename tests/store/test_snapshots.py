@@ -40,6 +40,7 @@ def kept(log: EventLog) -> Snapshots:
     return Snapshots(log.store, log.stream, format=1)
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("at_or_before", "expected"), [(None, 9), (100, 9), (9, 9), (8, 5), (5, 5), (4, 2), (1, None)]
 )

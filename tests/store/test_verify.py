@@ -153,6 +153,7 @@ def swap_entries_5_and_6(connection: Connection, stream_id: int) -> None:
     connection.execute(insert(subjects), [{**row, "position": 11 - row["position"]} for row in rows])
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("tamper", "position"),
     [

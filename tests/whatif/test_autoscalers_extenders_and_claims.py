@@ -98,6 +98,7 @@ def test_start_is_unknown_only_if_karpenter_node_pool_could_add_a_fitting_node(
     assert (found.starts, "Karpenter" in found.not_judged) == (starts, starts is None)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("sign", "name"),
     [
@@ -143,6 +144,7 @@ def test_extender_resource_is_not_blamed_when_gpus_are_lacking(submit):
     assert MEMORY not in str((found.findings, found.would_help))
 
 
+@pytest.mark.slow
 def test_remedy_raises_karpenter_node_pool_limit_to_the_needed_gpus(submit):
     (found,) = submit(with_karpenter(pool(limits={GPU: 16}, types=["large"])), job(6, 8))
     assert found.would_help[0].change == f"raise spec.limits of NodePool a to at least 32 {GPU}"

@@ -50,6 +50,7 @@ def test_why_applies_rack_constraint_to_future_pods_of_suspended_job():
     assert any(need in clause for each in told.findings for clause in each.clauses)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("minimum", "starts"), [(2, True), (3, False)])
 @pytest.mark.parametrize("api", ["scheduling.x-k8s.io/v1alpha1", VOLCANO])
 def test_min_member_of_volcano_or_coscheduling_pod_group_decides_start(submit, api, minimum, starts):
@@ -328,6 +329,7 @@ def test_volcano_queue_in_ray_cluster_label_is_checked_for_capability(submit, ca
     assert verdict(submit(cluster_of(*volcano_queues(capability)), manifest)) == expected
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("manifest", [job(1, 8), lone_pod("train", 8)], ids=["Job", "Pod"])
 @pytest.mark.parametrize(("name", "starts"), [("default", [False, True]), ("high", [True, False])])
 def test_unlabeled_job_gets_workload_priority_class_named_default(submit, manifest, name, starts):

@@ -139,6 +139,7 @@ DISK = {"volumes": [{"name": "data", "cinder": {"volumeID": "a"}}]}
 STEPS = {"sparkConf": {"spark.kubernetes.executor.pod.featureSteps": "com.example.Step"}}
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("kind", "beside", "fields", "said"),
     [
@@ -180,6 +181,7 @@ def test_master_and_workers_share_the_minimum_of_an_elastic_job():
     assert whatif_submit(CLUSTER, [job]).starts
 
 
+@pytest.mark.slow
 def test_workers_that_avoid_the_group_of_their_ray_head_need_another_node():
     apart = near("podAntiAffinity", labelSelector={"matchLabels": {"ray.io/group": "headgroup"}})
     assert (

@@ -195,6 +195,7 @@ def test_train_job_takes_pod_counts_and_limits_from_runtime_and_overrides(its_ru
         assert list(map(wanted, case.job.missing)) == expected
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("objects", "job", "starts", "cause"),
     [

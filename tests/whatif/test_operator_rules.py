@@ -131,6 +131,7 @@ def wrapped(job):
     return manifest("AppWrapper", {"apiVersion": "workload.codeflare.dev/v1beta2", "spec": spec})
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("kind", "valid", "mistake", "field"), ROWS)
 def test_valid_job_passes_and_a_mistake_is_refused_with_its_field(kind, valid, mistake, field):
     validate_submitted_manifest(job_of(kind, valid))
@@ -148,6 +149,7 @@ def test_dry_run_overrules_the_crd_and_the_webhook_but_not_the_controller():
         validate_submitted_manifest(job_of(JOB, {"spec.ttlSecondsAfterFinished": 9}), is_accepted=True)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("kind", "changes", "starts", "text"),
     [

@@ -22,6 +22,7 @@ OWNERS = {
 }
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", OWNERS)
 def test_a_sent_pod_names_its_direct_owner(tmp_path, kind):
     manifests, _ = SAMPLES[kind](2, 1)

@@ -369,6 +369,7 @@ def test_whatif_does_not_modify_the_original_log(live: Live) -> None:
     assert not list(live.cluster.log.events_of_type(PodBound.__name__, after=before.position))
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("at", ["0", "5", None], ids=["the beginning", "the past", "now"])
 def test_saved_fork_opens_as_a_valid_and_writable_cluster(live: Live, at: str | None) -> None:
     before = live.cluster.log.head()
@@ -409,6 +410,7 @@ def test_verify_detects_hash_mismatch_between_fork_and_parent(live: Live) -> Non
         verify_log(Cluster.open(live.cluster.log.store, "kept", clock=live.clock).log)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("kind", ["Job", "Pod"])
 @pytest.mark.parametrize("is_queued", [False, True])
 def test_no_verdict_on_what_a_real_cluster_gets_after_the_deadline(

@@ -57,6 +57,7 @@ def remedies_that_work(answered):
     return [each.change for each in answered.would_help if each.proved or each.then_waits]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("minimum", [None, 1, 2])
 @pytest.mark.parametrize("subject", [TRAIN, "PodGroup/team/train", "Pod/team/train-0"])
 def test_child_of_partly_running_tree_waits_its_turn(minimum, subject):
@@ -77,6 +78,7 @@ def test_child_can_wait_for_its_only_sibling(subject):
     assert "waits its turn" in headline_of(ask([node("n1"), *tree], subject)).line
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("pool", "tolerations", "status"),
     [
@@ -103,6 +105,7 @@ SERVICE = thing(
 )
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("others", "size", "outlook", "place", "words"),
     [
@@ -155,6 +158,7 @@ def test_missing_child_group_is_not_invented(workload, remedy, is_tested):
     assert text_of(answered).count("names the parent") == is_tested
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("cpu", [63, 64, 100])
 @pytest.mark.parametrize(("owner", "api"), [("DaemonSet", "apps/v1"), ("Node", "v1")])
 def test_new_kind_of_node_has_room_for_daemon_sets(cpu, owner, api):

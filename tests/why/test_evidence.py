@@ -99,6 +99,7 @@ OF_OTHER = job(spec(schedulerName="fair-scheduler"))
 SHARED = spec("nvidia.com/cores", schedulerName="sharing")
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("objects", "guess", "sign", "fact"),
     [

@@ -257,6 +257,7 @@ def test_history_of_unknown_object_is_empty(live: Live) -> None:
     assert live.history("Pod/default/no-such") == []
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("subject", [GANG, POD, "Node/n1"])
 @pytest.mark.parametrize("size", [1, 2, 3, 100])
 def test_history_pages_concatenate_to_full_history(bound: Live, subject: str, size: int) -> None:

@@ -42,6 +42,7 @@ def configure_lean(live: Live) -> None:
     )
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("cores", "objects", "configured", "verdict", "helps"),
     [
@@ -91,6 +92,7 @@ ENOUGH = [
 ]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("level", [1, 2])
 @pytest.mark.parametrize("subject", [TREE, "PodGroup/default/b", "Pod/default/b-2"])
 def test_why_names_resource_lacking_for_members_beyond_minimum(live: Live, subject: str, level: int) -> None:

@@ -364,6 +364,7 @@ def test_running_gang_is_scheduled_despite_earlier_refusals(
     assert (told.verdict, told.note) == (VerdictKind.SCHEDULED, "3 members running, none pending")
 
 
+@pytest.mark.slow
 def test_why_never_advises_removing_kueue_scheduling_gates(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/pod-group-incomplete")[:14]) as cluster:
         for kind, name in (("podgroup", "ring"), ("pod", "ring-0")):

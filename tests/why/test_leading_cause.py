@@ -107,6 +107,7 @@ def test_an_admitted_workload_is_not_gated():
     assert (told.verdict, told.note) == ("Pending", "its Workload is admitted; it has no Pods")
 
 
+@pytest.mark.slow
 def test_too_small_rack_gets_exactly_one_add_node_remedy():
     told = answer(named_case("topology-rack-too-small"), "Job/n32/train", forks=200)
     assert [each.proved for each in told.would_help if each.kind.startswith("addNode")] == [True]

@@ -63,6 +63,7 @@ def user_deletes_after_node_is_back(cluster, _, member):
     cluster.delete_pod(member)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("happen", "causes"),
     [

@@ -124,6 +124,7 @@ def test_max_volume_count_message_makes_why_ask_for_unread_csi_nodes(tmp_path: P
         assert "kubectl get csinodes,volumeattachments -A" in why(cluster, POD, "default/p").finding
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("files", "holders", "subject"),
     [

@@ -213,6 +213,7 @@ def two(sqlite_store: Store) -> Store:
     return sqlite_store
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "error",
     [StoreReadOnly("the store is read-only"), StoreFull("the disk is full"), ValueError("a defect")],

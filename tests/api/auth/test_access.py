@@ -53,6 +53,7 @@ def test_every_route_needs_a_valid_token(api: Api, tmp_path: Path, headers: dict
         assert (reply.status_code, reply.headers["www-authenticate"]) == (401, "Bearer"), path
 
 
+@pytest.mark.slow
 def test_403_is_identical_for_present_deleted_and_unknown_objects(api: Api, tmp_path: Path) -> None:
     api.post(PODS, pod("gone"), pod("present"))
     before = api.served.cluster.position
@@ -118,6 +119,7 @@ def test_read_only_token_or_server_returns_403_for_every_write(api: Api, tmp_pat
     assert api.refused("POST", f"{GANGER_V1}/whatif", json={"save": "fork"})[0] == 403
 
 
+@pytest.mark.slow
 def test_token_can_read_list_and_save_only_its_allowed_clusters(api: Api, tmp_path: Path) -> None:
     for cluster in ("default", "stage", "stage-hidden"):
         api.post(f"/clusters/{cluster}{PODS}", pod("a"))

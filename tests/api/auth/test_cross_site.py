@@ -116,6 +116,7 @@ def test_cross_site_navigation_is_allowed_for_get_but_not_post(api: Api) -> None
     assert api.refused("POST", f"{GANGER_V1}/replay", headers=followed) == OTHER_SITE
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "headers",
     [

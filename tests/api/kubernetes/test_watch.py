@@ -219,6 +219,7 @@ NEEDS_INITIAL = (
 NOT_EXACT = 'resourceVersionMatch: Unsupported value: "Exact": supported values: "NotOlderThan"'
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("query", "expected"),
     [
@@ -302,6 +303,7 @@ def live(store: Store) -> Live:
     return Live(store)
 
 
+@pytest.mark.slow
 def test_all_watchers_receive_new_objects_and_end_at_shutdown(live: Live) -> None:
     async def run() -> None:
         await live.add("a", "b")

@@ -35,6 +35,7 @@ def _row_names(html: str) -> list[str]:
     return re.findall(r"</b>\s<span>\w+ \w+/(\w+)</span>", html)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("query", "names"),
     [
@@ -93,6 +94,7 @@ def test_row_has_its_event_unless_that_is_large(decided: Api, monkeypatch: pytes
     assert f"{GANGER_V1}/log/4" in page.links
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("query", ["since=soon", "since=5&until=2", "object=wide", "only=advice"])
 def test_bad_filter_is_named(decided: Api, query: str) -> None:
     reply = decided.client.get(f"{PAGE}?{query}")

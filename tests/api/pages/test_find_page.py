@@ -117,6 +117,7 @@ def test_at_today_redirects_to_the_same_page_with_an_exact_timestamp(api: Api) -
     )
 
 
+@pytest.mark.slow
 def test_clusters_are_listed_without_opening_them(api_on_both: Api) -> None:
     api = api_on_both
     assert _redirect_of(api, "/") == "/ui"

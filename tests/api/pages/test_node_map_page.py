@@ -66,6 +66,7 @@ def test_map_route_returns_404_for_an_unknown_gang(api: Api) -> None:
     assert api.refused("GET", f"/ganger/v1{GANG}/map")[0] == 404
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("per_rack", "opened", "drawn"), [(2, 16, 400), (8, 64, 1000), (1200, 160, 1000)])
 def test_map_of_1200_nodes_is_collapsed_truncated_and_under_35_kb(
     per_rack: int, opened: int, drawn: int

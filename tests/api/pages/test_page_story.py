@@ -88,6 +88,7 @@ def test_waiting_gang_page_shows_size_wait_time_and_competing_jobs(waiting: Api)
     assert _bars(waiting) == {"g": "waits", "early": "runs", "late": "runs"}
 
 
+@pytest.mark.slow
 def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) -> None:
     during = waiting.served.cluster.position
     _end_pods(waiting, early="Succeeded", late="Succeeded")
@@ -95,12 +96,14 @@ def test_gantt_chart_shows_the_whole_wait_even_at_a_past_position(waiting: Api) 
     assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
 
 
+@pytest.mark.slow
 def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
     _delete_gang(waiting)
     _advance_hours(waiting, 9)
     assert _bars(waiting) == {"g": "waited for 5h", "early": "runs", "late": "runs"}
 
 
+@pytest.mark.slow
 def test_running_gang_page_shows_its_wait_time_and_run_time(started: Api) -> None:
     text = _text(started)
     for said in (
@@ -162,6 +165,7 @@ def test_page_warns_when_the_log_has_had_no_event_for_days(waiting: Api) -> None
     assert said not in _text(waiting, f"{GANG}?at={waiting.served.cluster.position}")
 
 
+@pytest.mark.slow
 def test_node_map_notes_that_it_is_newer_than_the_last_attempt(api: Api) -> None:
     """A node has become free since the last attempt. The headline and the map both count it."""
     nodes = [node(f"n{index}", gpu=8) for index in range(4)]

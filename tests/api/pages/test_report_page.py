@@ -109,6 +109,7 @@ def test_a_tenant_sees_no_gpus_of_others_in_the_chart(busy: Api, tmp_path: Path)
     assert busy.client.get("/ui/report?namespace=b", headers=bearer("a")).status_code == 403
 
 
+@pytest.mark.slow
 def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
     def names(query: str) -> list[str]:
         table = re.search("<tbody>.*</tbody>", busy.client.get(f"/ui/report?{query}").text, re.DOTALL)
@@ -156,6 +157,7 @@ def test_report_links_a_deleted_podless_job_to_the_time_it_waited(api: Api) -> N
     assert "Has not started: it waits for Kueue" in _page(api, link).text
 
 
+@pytest.mark.slow
 def test_in_a_saved_cluster_only_a_job_that_still_waits_has_a_link(api: Api) -> None:
     dump = REPO / "examples" / "clusters" / "kueue-lent.json"
     with open_file_source(dump, dump.name, ReadTally()) as source:

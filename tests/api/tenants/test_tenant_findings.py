@@ -70,6 +70,7 @@ def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_pa
         assert "Would help" in Page(page).text
 
 
+@pytest.mark.slow
 def test_tenant_learns_of_its_preemption_without_the_name_of_the_preemptor(api, tmp_path):
     text = re.sub(r"\bhot\b", "zzhot", json.dumps(preempted_job()))
     objects = json.loads(text.replace("preemptor path: /nlp", "for zzteam/zzhot"))

@@ -175,6 +175,7 @@ def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     assert _filtered_pages(api, past) >= {"/ui/pods", "/ui/nodes/n1"}
 
 
+@pytest.mark.slow
 def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> None:
     shared = map(example, ("Node", "StorageClass", "PersistentVolume", "DeviceClass", "ResourceSlice"))
     own = list(map(example, ("PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate", "Pod")))
@@ -191,6 +192,7 @@ def test_volumes_and_devices_leak_no_claim_names_of_another_tenant(api: Api) -> 
         _request_no_leak(api, secrets_of(api), "GET", url)
 
 
+@pytest.mark.slow
 def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: Api) -> None:
     theirs = volumes.with_metadata(volumes.claim("zzdata", "local"), namespace=THEIRS)
     attached = {"attacher": volumes.DRIVER, "nodeName": "n1", "source": {"persistentVolumeName": "zzdisk"}}
@@ -218,6 +220,7 @@ def test_other_tenants_volume_name_stays_hidden_from_creation_to_deletion(api: A
     assert api.client.get(f"{GANGER_V1}/log?subject=pv/zzdisk", headers=READER).status_code == 403
 
 
+@pytest.mark.slow
 def test_why_hides_which_pod_of_another_tenant_uses_a_device(api: Api) -> None:
     metadata = {"name": "zzclaim", "namespace": THEIRS}
     theirs = (
@@ -259,6 +262,7 @@ def test_notes_on_unread_cluster_parts_leak_no_name_to_a_tenant(api: Api) -> Non
     assert "log" in _filtered_routes(api, 1)
 
 
+@pytest.mark.slow
 def test_why_shows_a_tenant_the_count_but_not_names_of_volume_attachments(api: Api) -> None:
     left = [volumes.with_metadata(volumes.attachment(name, "n1"), name=f"zz{name}") for name in "ab"]
     disks = [each for name in "abx" for each in volumes.disk(name)]
@@ -475,6 +479,7 @@ def test_malformed_subject_error_is_the_same_for_tenant_and_admin(api: Api) -> N
     assert api.refused("GET", url, headers=READER) == api.refused("GET", url, headers=ADMIN)
 
 
+@pytest.mark.slow
 def test_a_name_stays_hidden_after_its_object_is_pruned(api: Api) -> None:
     cluster = _record_foreign_name(api).cluster
     prune(cluster, cluster.position)
@@ -595,6 +600,7 @@ def test_words_hidden_in_a_message_stay_in_field_names_and_own_texts(api: Api) -
     assert "default-scheduler decides" in shown["note"]
 
 
+@pytest.mark.slow
 def test_fixed_words_of_recorded_scheduler_messages_are_never_redacted() -> None:
     unknown = set()
     for path in (*NATIVE, *FOREIGN.glob("*/*.jsonl*")):
@@ -615,6 +621,7 @@ def test_hidden_objects_do_not_count_against_the_search_result_limit(
     assert api.client.get("/ui/find?object=etl", headers=READER).url.path.endswith("/etl-nightly")
 
 
+@pytest.mark.slow
 def test_name_index_is_built_for_a_tenant_request_but_not_for_an_admin(api: Api) -> None:
     simulate(api)
     for user, is_read in ((ADMIN, False), (READER, True)):
@@ -650,6 +657,7 @@ def test_unknown_fields_of_foreign_records_are_hidden_in_chunked_streams(api: Ap
     assert reply.json() == {"rival": "Pod/(hidden)/(hidden)", "pods": 2, "new": "(hidden)", "by_name": {}}
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("text", "shown"),
     [

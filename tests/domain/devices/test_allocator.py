@@ -197,6 +197,7 @@ CASES: dict[str, tuple[list[Manifest], str | None]] = {
 }
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(("manifests", "expected"), CASES.values(), ids=list(CASES))
 def test_allocator_picks_the_expected_devices_in_each_edge_case(
     manifests: list[Manifest], expected: str | None

@@ -180,6 +180,7 @@ def test_job_retries_only_node_with_backoff_and_starts_after_its_repair(cluster_
     assert cluster.world.state.gpu.setbacks.refusals == {}
 
 
+@pytest.mark.slow
 def test_replacement_pods_back_off_from_refusing_node_without_controller_backoff(cluster_of):
     cluster = cluster_of(1)
     cluster.kubelets.break_node("n0", Fault.REJECTS)
@@ -219,6 +220,7 @@ def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cl
     assert cluster.jobs.completed == 1
 
 
+@pytest.mark.slow
 def test_a_new_job_is_refused_only_once_by_a_node_that_its_namespace_skips(cluster_of):
     cluster = cluster_of(2)
     cluster.submit("red/running")
@@ -232,6 +234,7 @@ def test_a_new_job_is_refused_only_once_by_a_node_that_its_namespace_skips(clust
     assert (refused["red/second"], refused["blue/other"] > 1) == (1, True)
 
 
+@pytest.mark.slow
 def test_job_retains_its_queue_position_after_a_refused_binding(cluster_of):
     cluster = cluster_of(2)
     cluster.submit("red/running", work=HOUR)
@@ -362,6 +365,7 @@ def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_
     assert cluster.nodes_of(small) == ["n4"]
 
 
+@pytest.mark.slow
 def test_paused_preemptor_does_not_evict_the_victim_of_another_preemptor(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)

@@ -82,12 +82,14 @@ def test_gang_keeps_its_other_nodes_while_one_is_drained_or_deleted(cluster, is_
     assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
 
 
+@pytest.mark.slow
 def test_an_evicted_gang_returns_when_its_preemptor_has_ended(cluster):
     cluster.submit("green/urgent", priority=100, work=10 * MINUTE)
     cluster.run(11 * MINUTE)
     assert (cluster.jobs.completed, runs(cluster, cluster.train)) == (1, True)
 
 
+@pytest.mark.slow
 def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster):
     cluster.submit("green/endless", gpus=1, priority=100, work=100 * DAY)
     cluster.run(59 * MINUTE)
@@ -165,6 +167,7 @@ def test_crash_looping_gang_loses_nodes_despite_long_lost_member_timeout(cluster
     assert runs(cluster, small)
 
 
+@pytest.mark.slow
 def test_gang_evicted_again_soon_after_restart_retains_its_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     train = cluster.submit("red/train", 2, work=9 * DAY, grace_s=5)
@@ -234,6 +237,7 @@ def test_an_evicted_gang_keeps_its_nodes_although_it_has_pending_pods(cluster_of
     assert not runs(cluster, small)
 
 
+@pytest.mark.slow
 def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster_of):  # noqa: F811
     cluster = cluster_of(4)
     first, train = cluster.submit("green/first", 2), cluster.submit("red/train", 2)
@@ -247,6 +251,7 @@ def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster
     assert "n3" not in [node for each in others for node in cluster.nodes_of(each)]
 
 
+@pytest.mark.slow
 def test_partially_bound_gang_retains_its_accumulated_wait_time(cluster_of):  # noqa: F811
     cluster = cluster_of(2)
     cluster.submit("blue/first", 2, work=5 * HOUR)

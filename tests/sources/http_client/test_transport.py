@@ -43,6 +43,7 @@ def _redirect_to(location: str, status: int = 307) -> Reply:
     return http_reply(b"moved", f"{status} Moved", Location=location)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("method", "status"), [*(("GET", each) for each in (301, 302, 303, 307, 308)), ("POST", 307)]
 )
@@ -99,6 +100,7 @@ def test_cross_host_downgrading_looping_or_invalid_redirects_are_refused(
     assert server.requests == tls_server.asked("/b") == []
 
 
+@pytest.mark.slow
 def test_concurrent_threads_reuse_a_bounded_connection_pool(tls_server: ScriptedApiServer) -> None:
     together = Barrier(16, timeout=30)
 

@@ -88,6 +88,7 @@ def test_replacement_may_join_before_the_deletion(ask):
     assert blamed(ask(*POOL, node("n3", NOON), deleted(node("n2")), pods=4)) == []
 
 
+@pytest.mark.slow
 def test_node_of_another_pool_is_no_replacement(ask):
     answer = ask(*POOL, deleted(node("n2")), node("n3", NOON, pool="serving"))
     assert blamed(answer) == ["node n2 was deleted"]
@@ -98,17 +99,20 @@ def test_node_that_an_autoscaler_removed_is_not_missing(ask):
     assert blamed(ask(*POOL, drained, deleted(drained))) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("owner", ["DaemonSet", "Node"])
 def test_deleted_node_would_carry_its_daemon_sets_and_static_pods(ask, owner):
     daemons = [running_pod(owner, "agent", name, {"cpu": "2"}) for name in ("n0", "n1")]
     assert blamed(ask(*POOL, *daemons, deleted(node("n2")), pods=1, cpu=96)) == []
 
 
+@pytest.mark.slow
 def test_helpful_label_stays_although_a_taint_hides_its_worth(ask):
     versions = node("n2", pool="spare"), node("n2", taint="demo", pool="spare"), node("n2", taint="demo")
     assert blamed(ask(*POOL[:2], *versions)) == ["node n2 got the taint demo:NoSchedule"]
 
 
+@pytest.mark.slow
 def test_raised_quota_stays(ask):
     answer = ask(*POOL, quota(8), node("n2", pool="serving"), quota(24))
     assert blamed(answer) == ["node n2 went from pool=train to pool=serving"]
@@ -140,6 +144,7 @@ def test_label_that_would_misdescribe_a_node_does_not_lead(ask):
     assert all(each.level == 2 for each in answer.would_help if each.kind == "labelNodes")
 
 
+@pytest.mark.slow
 def test_broken_node_gets_no_command(ask):
     first = ask(*POOL, node("n2", taint="gpu-failure")).would_help[0]
     assert first.change.startswith("repair node n2")
@@ -159,6 +164,7 @@ def test_search_that_is_cut_short_says_so(ask, monkeypatch):
     assert answer.changes_limits == ("the search ended before all changes were tested",)
 
 
+@pytest.mark.slow
 def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
     answer = ask(*POOL, *(node(name, pool="serving") for name in ("n0", "n1", "n2")), pods=2)
     assert answer.changes[0].summary.endswith("n[1-2]; so did 1 other node")
@@ -166,6 +172,7 @@ def test_relabelled_nodes_that_are_not_needed_are_counted(ask):
     assert labelling == [("kubectl label node n1 n2 pool=train --overwrite",)]
 
 
+@pytest.mark.slow
 def test_scaling_a_service_back_comes_before_a_smaller_job(ask):
     old = running_pod("StatefulSet", "chat", "n0", {"cpu": "1"})
     new = created(running_pod("StatefulSet", "chat", "n1", {"cpu": "95"}), NOON)

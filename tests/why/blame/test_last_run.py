@@ -121,6 +121,7 @@ def labelled_gang(size, minimum):
     return [job, *pods]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("subject", ["Job/team/train", "PodGroup/team/train", "Pod/team/train-0"])
 @pytest.mark.parametrize(("size", "fields"), [(2, [("parallelism", 2, 5), ("completions", 2, 5)]), (5, [])])
 def test_size_and_minimum_are_one_change(tmp_path, subject, size, fields):
@@ -174,6 +175,7 @@ def plain_gang(size, gpus, prefix="train", **of_group):
 RACK = {"topology": [{"key": "rack"}]}
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("present", "expected"),
     [

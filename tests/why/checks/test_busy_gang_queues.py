@@ -45,6 +45,7 @@ def proved_remedies(told):
     return {each.kind: each for each in told.would_help if each.proved}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("gangs", "words"),
     [
@@ -64,6 +65,7 @@ def test_remedies_stay_untested_when_volcano_queues_were_not_read():
     assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
 
 
+@pytest.mark.slow
 def test_add_nodes_remedy_lists_earlier_gang_without_pods_as_competitor():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)

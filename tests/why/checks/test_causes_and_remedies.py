@@ -48,6 +48,7 @@ def words(phrase):
     return Audience("lab").render(phrase)
 
 
+@pytest.mark.slow
 def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     main, *others = remedied_findings(saved("ray-head-no-room"), "RayJob/lab/embed")
     assert "deadlock with RayJob rank: it uses 16 cpu, and needs room for its head Pod" in words(
@@ -59,6 +60,7 @@ def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     assert lack in [words(each.summary) for each in others]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["Pod/lab/embed-c7-head-h4x9z", "RayCluster/lab/embed-c7"])
 def test_pod_or_child_of_deadlocked_job_gets_deadlock_as_main_cause(part):
     found = remedied_findings(saved("ray-head-no-room"), part)
@@ -175,6 +177,7 @@ def test_impossible_required_topology_gets_preferred_topology_remedy(quota):
     assert main.remedies[0].proved is (quota == "100")
 
 
+@pytest.mark.slow
 def test_topology_occupied_by_other_jobs_is_not_marked_never_fitting():
     objects = saved("kueue-one-host-required")
     holder = next(each for each in objects if each["kind"] == "Pod" and "evals" in each["metadata"]["name"])

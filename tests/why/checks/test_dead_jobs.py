@@ -110,6 +110,7 @@ def run_on(capsys, monkeypatch, tmp_path):
     return run
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("arrange", [alone, in_cohort, as_victim, beside_live_job])
 def test_job_behind_overdue_eviction_is_stuck_and_names_the_holder(arrange):
     told = answer(arrange(report(EVICTED)), FINETUNE, forks=20)
@@ -119,6 +120,7 @@ def test_job_behind_overdue_eviction_is_stuck_and_names_the_holder(arrange):
     assert not any(each.is_wait_for_jobs for each in told.would_help)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("arrange", [just_evicted, in_grace_period])
 @pytest.mark.parametrize("job", [FINETUNE, "JobSet/ml/pretrain"])
 def test_eviction_under_way_is_a_turn(arrange, job):
@@ -205,6 +207,7 @@ def test_listings_name_the_holders(run_on):
     assert run_on(report(EVICTED), "why", "-A")[1].count(" stuck ") == 2
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("arrange", "expected"), [(alone, 1), (as_victim, 1), (just_evicted, 0)])
 def test_whatif_expects_only_the_quota_of_a_fresh_eviction(run_on, tmp_path, arrange, expected):
     objects = arrange(report(EVICTED))
@@ -257,6 +260,7 @@ def group_of(system, phases, *, has_job):
     return [job_objects.NODE, job, group, *pods]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("level", ["0", "1"])
 @pytest.mark.parametrize("system", ["native", "volcano"])
 @pytest.mark.parametrize(

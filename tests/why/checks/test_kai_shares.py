@@ -52,6 +52,7 @@ def test_fair_shares_of_two_queues_match_the_upstream_tests_of_kai(
     assert (shares["a"], shares["b"]) == (expected[0] * 1000, expected[1] * 1000)
 
 
+@pytest.mark.slow
 def test_job_above_fair_share_gets_remedies_more_quota_or_fewer_pods():
     told = answer(saved("fair-share"), TRAIN, forks=20)
     assert "fair share of 16 of 32 gpu; with this job it would use 24" in told.findings[0].text
@@ -68,6 +69,7 @@ def test_dra_claimed_gpus_count_against_the_queue_limit():
 ENOUGH, NO_WEIGHT = {"gpu": {"quota": 24}}, {"gpu": {"overQuotaWeight": 0}}
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("specs", "status", "words"),
     [

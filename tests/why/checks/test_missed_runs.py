@@ -23,6 +23,7 @@ def after_a_run(now, *, goes_on=False, **spec):
     return [cron, node, job, pod("a", job, "Running" if goes_on else "Succeeded")]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("now", "spec", "code", "words"),
     [

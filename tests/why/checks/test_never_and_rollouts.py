@@ -162,6 +162,7 @@ def test_rollout_that_may_still_remove_an_old_pod_is_not_stuck(subject, forks):
     assert answer(rollout(4, new_cpu=5), subject, forks=forks).outlook == "stuck"
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("forks", [0, 40])
 @pytest.mark.parametrize("subject", ["Deployment/team/train", "Pod/team/new-0"])
 def test_rollout_is_not_told_to_wait_if_a_new_pod_needs_the_room_of_two_old_pods(subject, forks):
@@ -174,6 +175,7 @@ def test_rollout_is_not_told_to_wait_if_a_new_pod_needs_the_room_of_two_old_pods
     assert not any(each.change.startswith("wait") for each in told.would_help)
 
 
+@pytest.mark.slow
 def test_rollout_blocked_by_quota_of_old_pod_gets_recreate_remedy():
     amounts = {"requests.cpu": "4"}
     quota = thing("ResourceQuota", "cpu", spec={"hard": amounts}, status={"hard": amounts, "used": amounts})

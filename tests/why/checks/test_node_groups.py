@@ -190,6 +190,7 @@ def test_later_nodes_end_a_refusal_unless_they_were_on_their_way(why, without, h
     assert ("at its maximum" in why(objects)) is holds
 
 
+@pytest.mark.slow
 def test_remedy_names_the_job_of_the_gang_that_has_the_typo(why):
     answer = why(objects_of("gang-launcher-typo"))
     assert "cannot start: its gang needs Job launcher" in answer

@@ -318,6 +318,7 @@ def daemon(name, status):
     return made("Pod", f"{name}-x", metadata={"ownerReferences": [owner]}, spec=spec, status=status)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("without", [node(gpus=None), node(gpus=0), node(gpus=0, capacity=8)])
 def test_crashing_gpu_driver_pod_is_named_when_node_offers_no_gpus(ask, without):
     waits = daemon("nvidia-container-toolkit", on_node({"running": {}}, **IN_INIT))
@@ -398,6 +399,7 @@ AT_MOST = event(
 AT_LIMITS = "Failed to schedule pod, all available instance types exceed limits for nodepool"
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("events", "code", "words"),
     [

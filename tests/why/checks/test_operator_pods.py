@@ -51,6 +51,7 @@ def test_every_custom_kind_with_a_reader_has_an_operator():
     assert {each.controller for each in READERS if "." in each.declared.kind.group} == set(OPERATORS)
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("job", "name"),
     [

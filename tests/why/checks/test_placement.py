@@ -69,6 +69,7 @@ def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
     )
 
 
+@pytest.mark.slow
 def test_short_quota_and_short_room_are_both_reported_quota_first():
     told = answer([each for each in objects("kueue") if each["metadata"]["name"] != "n2"], TRAIN, forks=200)
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]

@@ -220,6 +220,7 @@ def test_remedy_for_a_pod_group_being_deleted_is_not_marked_tested(ask):
     assert [each.proved for each in told.would_help if each.kind == "renameResource"] == [False]
 
 
+@pytest.mark.slow
 def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_store):
     world = BindingWorld(EventLog(sqlite_store, "real"), {"a": 1, "b": 1})
     world.commit([ev.SchedulerConfigured(gpu=GpuPolicy(hold_after_us=0, hold_factor_millionths=0))])

@@ -66,6 +66,7 @@ def test_saved_queue_cases_give_expected_cause_and_remedy(name):
     assert "scheduling.noScheduler" not in dict(codes(told))
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     "condition",
     [

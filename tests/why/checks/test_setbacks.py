@@ -82,6 +82,7 @@ def close(cluster, name):
 # Avoided nodes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "seconds", "reason", "step"),
     [
@@ -246,6 +247,7 @@ def test_futile_preemption_for_dra_pod_is_reported_as_would_not_bind(staged):
 # Stuck Pods
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "priority", "seconds", "reason"),
     [
@@ -345,6 +347,7 @@ def test_pod_affinity_among_members_is_reported_as_rack_topology(simulated, size
 # Without the store of `ganger schedule`
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("others", [[], [pod("low", gpu=8, node="n1", priority=0)]], ids=["room", "victims"])
 @pytest.mark.parametrize(
     ("said", "code"),

@@ -76,6 +76,7 @@ def test_crash_rejection_or_eviction_is_main_cause_until_a_pod_runs(name, headli
     assert codes(answer(CASES[name]["items"], TRAIN))[0] == headline
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("name", "words"),
     [

@@ -25,6 +25,7 @@ TOLD = {
 """The exit code, words that the answer has, and words that it has not."""
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("name", CASES)
 def test_saved_training_jobs_give_expected_exit_code_and_text(capsys, monkeypatch, tmp_path, name):
     (file := tmp_path / "dump.json").write_text(json.dumps(CASES[name]["dump"]))

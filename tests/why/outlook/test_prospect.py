@@ -21,6 +21,7 @@ def stalled_job_with_time_limit():
     return [job, pod]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(
     ("others", "outlook"),
     [

@@ -101,6 +101,7 @@ def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
     assert "Job/speech/j022" in raised.rivals
 
 
+@pytest.mark.slow
 def test_cut_off_search_finds_harmless_remedy_and_lists_untried_kinds():
     cluster = BusyCluster(1, waiting=100, kueue=False)
     told = answer(cluster.objects, cluster.waiting[-1].subject, forks=12)
@@ -145,6 +146,7 @@ def test_raising_quota_and_adding_nodes_are_combined_in_one_remedy(recorded_day)
     assert more.change.endswith("nvidia.com/gpu, and first add 2 nodes like gpu-0")
 
 
+@pytest.mark.slow
 def test_just_freed_quota_overrides_stale_kueue_message_only_briefly(recorded_day):
     """Kueue admitted the job half a second later. A minute later, its old message would be a dispute."""
     job, at = Ref.parse("Job/vision/j067"), recorded_day.event(1308).at

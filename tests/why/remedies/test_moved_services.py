@@ -24,6 +24,7 @@ def with_gpus(count):
     ]
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize(("barred", "targets"), [("a", ["b"]), ("b", ["a"]), ("ab", [])])
 def test_target_respects_the_anti_affinity_of_its_other_pods(barred, targets):
     objects = [

@@ -131,6 +131,7 @@ def daemon(name, on, **spec):
     return made
 
 
+@pytest.mark.slow
 def test_busy_cluster_gets_four_remedies_within_20_trials(store, monkeypatch):
     names = [f"n{n:02}" for n in range(90)]
     running = [

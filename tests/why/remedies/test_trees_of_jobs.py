@@ -61,6 +61,7 @@ def text_of(subject, *objects):
     return " ".join(str(render_why(answer([node("a", 8), *objects], subject, forks=200))).split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("used", [1, 8], ids=["the sibling fits", "the sibling waits"])
 def test_the_start_of_a_sibling_does_not_help_a_job(used):
     text = text_of("Job/team/big", root(), *child("big", 1, 16), *child("eval", 1, 2), *running(used))
@@ -79,12 +80,14 @@ def test_only_the_pods_that_fit_are_said_to_fit():
     assert "only 2 of these fit now" in text_of(ROOT, root(), *child("x", 2, 4), *child("y", 2, 4))
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("subject", [ROOT, "Job/team/learn", "Job/team/reward"])
 def test_a_change_goes_to_the_template_of_the_job_that_needs_it(subject):
     text = text_of(subject, root(2), *child("learn", 2, 1), *child("reward", 1, 1, "absent"))
     assert "from the template of Job reward, and submit it again, if other nodes will do (tested)" in text
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("owns_group", [False, True])
 @pytest.mark.parametrize("subject", [ROOT, "Job/team/learn", "Job/team/roll"])
 def test_a_lower_minimum_shrinks_the_job_of_that_group(subject, owns_group):
@@ -100,6 +103,7 @@ def test_a_group_without_pods_gets_the_cause_of_its_job():
     assert "resume Job roll" in text
 
 
+@pytest.mark.slow
 def test_groups_that_share_a_pool_are_not_called_the_whole_gang():
     groups = [*child("head", 1, 1, "b"), *child("learn", 2, 2), *child("roll", 3, 2)]
     text = text_of(ROOT, node("b", 1), root(3), *groups)

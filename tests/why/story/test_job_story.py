@@ -62,6 +62,7 @@ def excerpt(tmp_path):
         yield Excerpt(cluster, Ref("Job", "team-ba", "tune"))
 
 
+@pytest.mark.slow
 def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     told = [
         (each.text, each.findings[0].stage if each.findings else None)

@@ -355,6 +355,7 @@ def waits_of(world, subject):
     return [fact for each in world.story(subject).items for fact in each.facts if "waited" in fact]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", ["PodGroup/default/z", "Pod/default/z-0"])
 def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, subject):
     x, y, z = (group_with_pods(name, 2, [1, 1], parent="top") for name in "xyz")
@@ -370,6 +371,7 @@ def test_a_part_of_a_tree_has_a_wait_for_each_other_group_that_blocks(world, sub
     assert build_story_page(excerpt, after=before.position).items == (last,)
 
 
+@pytest.mark.slow
 def test_a_group_neither_starts_nor_waits_by_an_attempt_for_its_sibling(world):
     small, large = (
         group_with_pods(name, 1, [cpus], parent="top") for name, cpus in (("small", 2), ("large", 9))

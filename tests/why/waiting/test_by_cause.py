@@ -68,6 +68,7 @@ def _in_waves():
     return [NODE, quota, train, pod_of("train-0", train, "Succeeded"), pod_of("train-1", train)]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("objects", "code", "outlook", "gpus"),
     [

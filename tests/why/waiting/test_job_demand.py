@@ -54,6 +54,7 @@ def test_remedy_reports_fractional_gpus_of_pod_it_stops():
     assert "stops 1 Pod with 0.25 GPUs" in stops.others
 
 
+@pytest.mark.slow
 def test_cached_gpu_counts_do_not_keep_state_alive():
     state = State()
     assert gpu_counter_for(state) is gpu_counter_for(state)

@@ -36,6 +36,7 @@ def test_controllers_have_no_work_in_cluster_without_claims() -> None:
     assert not MemoryCluster(node("n1"), pod("p")).controllers.has_work
 
 
+@pytest.mark.slow
 def test_a_group_gets_one_claim_in_whichever_order_the_objects_come() -> None:
     for order in permutations(SHARING):
         cluster = MemoryCluster(*GPU_NODE)

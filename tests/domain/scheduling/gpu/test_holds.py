@@ -151,6 +151,7 @@ def no_hold_reason(cluster, name):
     )
 
 
+@pytest.mark.slow
 def test_hold_blocked_by_endless_job_expires_and_next_gang_holds():
     cluster = GpuCluster(*nodes(4), holdAfter="1m").submit(job("all", 8, 4, runs=300), job("big", 8, 4))
     cluster.run(299).submit(job("endless", 1, node="n0")).run(1).submit(job("small", 8, runs=1000))

@@ -346,6 +346,7 @@ GANG_LABELS = [
 ]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize("annotation", sorted(RETAINED_ANNOTATIONS))
 def test_pod_with_malformed_gang_annotation_is_still_logged_and_queued(annotation: str) -> None:
     for text, labels in product(ODD_TEXTS, GANG_LABELS):

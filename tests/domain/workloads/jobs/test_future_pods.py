@@ -57,6 +57,7 @@ def missing_roles(top, *others):
     return {role.name: role.number for role in view(top, *others).missing if role.template}
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("top", "roles"),
     [

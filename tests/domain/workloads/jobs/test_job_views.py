@@ -39,6 +39,7 @@ TORCH = {"Master": {"template": TEMPLATE}, "Worker": replicas(4)}
 AFTER_DATA = [{"name": "data", "status": "Complete"}]
 
 
+@pytest.mark.slow(one_in=5)
 @pytest.mark.parametrize(
     ("top", "needed", "missing"),
     [
