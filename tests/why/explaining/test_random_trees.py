@@ -42,6 +42,9 @@ class Part(NamedTuple):
         return self.ready >= self.minimum
 
 
+THREE_BRANCHES = Part(3, [Part(1, 2), Part(2, [Part(2, 2), Part(2, 3)]), Part(1, [Part(1, 3)])])
+
+
 def parts(depth):
     leaves = st.builds(Part, st.integers(1, 2), st.sampled_from([0, 1, 2, 2, 3]))
     return leaves if depth == 1 else leaves | composites(depth)
@@ -79,6 +82,7 @@ def nodes_of(tree):
 @example(Part(2, [Part(2, 2), Part(2, 1)]), 8, 1)
 @example(Part(2, [Part(2, 2), Part(2, 2)]), 2, 1)
 @example(Part(3, [Part(1, 1), Part(1, 1)]), 8, 3)
+@example(Part(2, [Part(3, [Part(2, [Part(2, 0)])]), Part(2, 2), THREE_BRANCHES]), 7, 41)
 def test_why_names_a_blocking_group_and_counts_each_group(tmp_path_factory, root, cpus, choice):
     groups = dict(by_subject(root))
     manifests = [each for subject, part in groups.items() for each in manifests_of(subject, part)]
@@ -145,7 +149,8 @@ def check_counted_pods(summary, root, cpus):
     elif cpus == 1:
         assert summary.endswith(f" {needed} nodes with 1 cpu, and there is only 1")
     else:
-        assert f" room for {needed} Pods of 1 cpu, and its nodes have room for {cpus}," in summary
+        nodes = "its nodes" if " needs room " in summary else "the usable nodes"  # of several groups
+        assert f" room for {needed} Pods of 1 cpu, and {nodes} have room for {cpus}," in summary
 
 
 def fewest_pods(part):
