@@ -21,6 +21,7 @@ class Standby:
             shutil.rmtree(self._folder)
         copy = [f"{programs}/pg_basebackup", "-d", self._server.uri, "-D", self._folder, "-c", "fast", "-N"]
         subprocess.run(copy, check=True, capture_output=True)
+        (self._folder / ".s.PGSQL.5432.lock").unlink()  # it names the process of the old server
         (self._folder / "standby.signal").touch()
 
     def take_over(self) -> None:
