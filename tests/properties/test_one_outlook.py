@@ -20,8 +20,10 @@ from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 
 MOST_UNKNOWN = 0.02
-FOUND_FAULTS = (17,)
-"""17: Kueue has admitted a plain Job whose Pods fit only in turn."""
+FOUND_FAULTS = (17, 29)
+"""17: Kueue has admitted a plain Job whose Pods fit only in turn.
+29: The cause that lasts is not the cause of today.
+"""
 
 
 def listed_outlooks(api):

@@ -29,6 +29,7 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
+from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
@@ -211,9 +212,9 @@ def _find_job_cause(many: ManyJobs, case: Case, before: JobWithCause | None) -> 
     since = wait_start_of(case, findings[0]) or case.now
     if before is not None:
         since = min(since, before.since)
-    return JobWithCause(
-        case.ref, findings[0].code, prospect_of(case, findings).outlook, gpu_demand_of(case).gpus, since
-    )
+    prospect = prospect_of(case, findings)
+    cause = lasting_cause_first(case, findings, prospect)[0]
+    return JobWithCause(case.ref, cause.code, prospect.outlook, gpu_demand_of(case).gpus, since)
 
 
 def _changed_objects_between(log: EventLog, after: int, until: int) -> _ChangesSince:
