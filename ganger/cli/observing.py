@@ -23,8 +23,9 @@ from ganger.domain.workloads.read_scope import (
     summarize_missing_rights,
 )
 from ganger.history.times.moments import Moment as LogMoment
-from ganger.sources.reading.files import ObservationSource, ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.merge_lists import diff_object_lists
+from ganger.sources.reading.observation_source import ObservationSource, ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import is_exported_log, open_archive, read_lines
 from ganger.worker.clocks import VirtualClock

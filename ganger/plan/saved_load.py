@@ -22,7 +22,8 @@ from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
 from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadBuilder
-from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ObservationSource, ReadTally, TimedObservation
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster

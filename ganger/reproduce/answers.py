@@ -16,7 +16,8 @@ from ganger.domain.findings.shortage import Unit
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import count_noun
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock

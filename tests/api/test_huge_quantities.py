@@ -8,7 +8,8 @@ import yaml
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import group, node, pod
 from support.paths import REPO

@@ -9,7 +9,8 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref
 from ganger.history.excerpt import Excerpt
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.pages.html_pages import Page
 from support.paths import DATA

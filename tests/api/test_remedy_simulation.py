@@ -8,7 +8,8 @@ import pytest
 from ganger.api.pages.links import object_path
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.whatif import remedy_simulation
 from ganger.why.help_cache import MAX_CACHED, SearchResultCache

@@ -9,7 +9,8 @@ from tempfile import mkdtemp
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.comparing.busy_sums import can_start
 from support.objects.busy_clusters import BusyCluster

@@ -11,7 +11,8 @@ import pytest
 import yaml
 
 from ganger.sources.reading.dump_writer import write_dump
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

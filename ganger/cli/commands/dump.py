@@ -55,7 +55,7 @@ def command(
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.sources.api_server.opening import open_live_cluster_source
     from ganger.sources.reading.dump_writer import write_dump
-    from ganger.sources.reading.files import ReadTally
+    from ganger.sources.reading.observation_source import ReadTally
     from ganger.store.files.compression import open_archive
 
     tally = ReadTally(declarations=settings.declarations or ())

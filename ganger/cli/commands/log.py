@@ -232,7 +232,8 @@ def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> 
     """
     from ganger.cli.archives import display_name_of
     from ganger.cli.observing import has_source_with_history, missing_data_notes, print_read_summary
-    from ganger.sources.reading.files import ReadTally, open_file_source
+    from ganger.sources.reading.files import open_file_source
+    from ganger.sources.reading.observation_source import ReadTally
     from ganger.sources.reading.write_observations import write_sources_to_log
     from ganger.worker.clocks import VirtualClock
 

@@ -413,7 +413,7 @@ def _read_live_jobs_and_nodes(observed: ObservedCluster, settings: Settings, ope
     from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import read_load_from_source
-    from ganger.sources.reading.files import ReadTally
+    from ganger.sources.reading.observation_source import ReadTally
 
     (source,) = open_sources(
         observed, (), opened, tally := ReadTally(declarations=settings.declarations or ())

@@ -58,7 +58,7 @@ from ganger.sources.api_server.lists import (
     list_all_objects,
 )
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
-from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation
+from ganger.sources.reading.observation_source import ObservationSource, ReadTally, TimedObservation
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""

@@ -51,7 +51,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
 )
 from ganger.domain.workloads.undeclared_kinds import undeclared_job_kind
 from ganger.domain.workloads.user_job_kinds import job_kind_to_manifest
-from ganger.sources.reading.files import ObservationSource
+from ganger.sources.reading.observation_source import ObservationSource
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 
 

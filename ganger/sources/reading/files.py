@@ -5,251 +5,43 @@ any length. Lists are one moment of a cluster, and have a limit.
 """
 
 import re
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, BinaryIO, Final, Literal
 
 import msgspec
-from msgspec.structs import replace
 
-from ganger.domain.errors import BadRequest, GangerError
-from ganger.domain.kube.kinds import (
-    KINDS,
-    PERSISTENT_VOLUME,
-    PERSISTENT_VOLUME_CLAIM,
-    PRIORITY_CLASS,
-    STORAGE_CLASS,
-    Kind,
-)
-from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.log.events import KindListed
-from ganger.domain.log.observed_events import FULL_SCOPE, ReadScope
-from ganger.domain.log.upcasters import stated_scope
+from ganger.domain.kube.times import SECOND
 from ganger.domain.observing.observer import Change, Observation
-from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
-from ganger.domain.workloads.registry import READ_KINDS
-from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
-from ganger.domain.workloads.undeclared_kinds import (
-    ObjectName,
-    matches_kind_word,
-    select_job_parts,
-    undeclared_job_kind,
-)
-from ganger.domain.workloads.user_job_kinds import (
-    describe_kind_mismatch,
-    is_job_kind_manifest,
-    parse_job_kinds,
-)
 from ganger.sources.audit.entries import is_audit_log
-from ganger.sources.saved.dumps import infer_no_device_class_exists, kinds_listed_as_empty, read_dump_metadata
+from ganger.sources.reading.listed_objects import parse_name_and_times_only
+from ganger.sources.reading.object_lists import object_list_source
+from ganger.sources.reading.observation_source import (
+    BadSource,
+    ObservationSource,
+    ReadTally,
+    TimedObservation,
+    group_kind_and_key,
+    newest_time,
+    timestamps_in,
+)
 from ganger.sources.saved.limits import MOST_OF_OBJECT
-from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages, release_mapped_pages
-from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, diagnose_file_without_objects
-from ganger.sources.saved.objects import MASK, SavedObject
-from ganger.sources.saved.reader import SavedFile, SavedFiles, is_folder_or_archive, read_saved_files
+from ganger.sources.saved.mapped_text import release_mapped_pages
+from ganger.sources.saved.messages import LOGS_MARKER
+from ganger.sources.saved.reader import SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_archive, read_universal_lines
 
 if TYPE_CHECKING:
     from ganger.sources.reading.audit_logs import AuditLog
 
-_EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
-    "priorityClasses": PRIORITY_CLASS,
-    "pvcs": PERSISTENT_VOLUME_CLAIM,
-    "pvs": PERSISTENT_VOLUME,
-    "storageClasses": STORAGE_CLASS,
-}
-"""Kinds by the names of their lists in an export of kube-scheduler-simulator."""
-
-_POD_TYPE_META: Final = {"apiVersion": "v1", "kind": "Pod"}
-_CLUSTER_SCOPED_KINDS: Final = frozenset(
-    kind.name for kind in (*KINDS, *(each.kind for each in READ_KINDS)) if not kind.namespaced
-)
-
-
-class _Times(msgspec.Struct, rename="camel"):
-    last_heartbeat_time: Any = None
-    last_transition_time: Any = None
-
-
-class _Status(msgspec.Struct, omit_defaults=True):
-    active: Any = None
-    conditions: list[_Times] | None = None
-
-
-class _Metadata(msgspec.Struct, rename="camel"):
-    name: str
-    creation_timestamp: Any = None
-    generation: int | None = None
-    """Some tools write each number like `1.0`. Such an object fails here, and is then decoded in full."""
-    namespace: str | None = None
-    resource_version: Any = None
-
-
-class _Heading(msgspec.Struct, rename="camel", kw_only=True, omit_defaults=True):
-    """The kind, name and timestamp fields of a Kubernetes object."""
-
-    api_version: str | None = None
-    event_time: Any = None
-    kind: str | None = None
-    last_timestamp: Any = None
-    metadata: _Metadata
-    status: _Status | None = None
-
-
-_heading: Final = msgspec.json.Decoder(_Heading).decode
-_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
-
-
-class ListedObject(msgspec.Struct, frozen=True, gc=False):
-    """A saved object as JSON `text`. `heading` has at least its name and time fields, decoded."""
-
-    heading: dict[str, Any]
-    text: msgspec.Raw
-    place: str
-
-
-def expand_into_objects(saved: SavedObject) -> Iterator[ListedObject]:
-    """Yield `saved`, or its items if it is a list or an export of kube-scheduler-simulator."""
-    as_json = saved if saved.encoded is None else replace(saved, content=memoryview(saved.encoded))
-    if (found := parse_name_and_times_only(as_json)) is not None:
-        yield found
-        return
-    for value in saved.manifests():
-        is_export = "kind" not in value and value.keys() & _EXPORTED.keys()
-        for body, place in (
-            _simulator_export_items(value, saved.source) if is_export else [(value, saved.file_location)]
-        ):
-            yield ListedObject(body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place)
-
-
-def parse_name_and_times_only(saved: SavedObject) -> ListedObject | None:
-    """Decode only the name and times of `saved`; None unless it is JSON with a kind and a name."""
-    if isinstance(saved.content, dict) or len(saved.content) > MOST_OF_OBJECT:
-        return None
-    try:
-        heading = msgspec.to_builtins(_heading(saved.content))
-    except (msgspec.DecodeError, UnicodeError, RecursionError):  # decoding all of it shows what is wrong
-        return None
-    text = msgspec.Raw(saved.content)
-    if implied := saved.implied and {
-        field: each for field, each in saved.implied.items() if field not in heading
-    }:
-        heading |= implied
-    if implied and implied != _POD_TYPE_META:  # a Pod is read without them, so its text needs no copy
-        text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])
-    return ListedObject(heading, text, saved.file_location) if "kind" in heading else None
-
-
-def with_default_namespace(listed: ListedObject, namespace: str) -> ListedObject:
-    if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _CLUSTER_SCOPED_KINDS:
-        return listed
-    heading, fields = listed.heading, _fields(listed.text)
-    body = {field: heading[field] for field in _POD_TYPE_META if field in heading} | fields
-    body["metadata"] = {**_fields(fields["metadata"]), "namespace": namespace}
-    heading = heading | {"metadata": heading["metadata"] | {"namespace": namespace}}
-    return ListedObject(heading, msgspec.Raw(msgspec.json.encode(body)), listed.place)
-
-
-def _simulator_export_items(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, Any], str]]:
-    for name, items in export.items():
-        kind = _EXPORTED.get(name)
-        for number, item in enumerate(items if isinstance(items, list) else ()):
-            place = f"{source}, {name}[{number}]"
-            if not isinstance(item, dict):
-                raise BadRequest(f"{place}: an object is a mapping of fields")
-            of = {"kind": name} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
-            yield {**of, **item}, place
-
-
 MAX_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
 
 _BEGIN_OF_LIST: Final = re.compile(rb'\{\s*"apiVersion":\s*"v1",\s*(?:"kind":\s*"List",\s*)?"items":')
 _SNIFF_BYTES: Final = 100
-_MAX_VERSION_DIGITS: Final = 40
-_PROGRESS_EVERY: Final = 1000
-
-
-class BadSource(GangerError):
-    """A file has nothing about a cluster, or cannot be read."""
-
-
-@dataclass
-class ReadTally:
-    """Counts the distinct objects that were read or skipped, by kind.
-
-    `notes` collects warnings about the input. `on_count` is a progress callback that gets the number of
-    objects. `declarations` are the custom job kinds that the user or the files declare; these kinds are read,
-    too.
-    """
-
-    read: Counter[str] = field(default_factory=Counter)
-    skipped: Counter[str] = field(default_factory=Counter)
-    notes: list[str] = field(default_factory=list)
-    on_count: Callable[[int], None] = lambda _: None
-    declarations: Sequence[JobKind] = ()
-    _seen: set[tuple[str, str]] = field(default_factory=set)
-
-    def count_and_check_needed(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
-        """Count an object as read or skipped; return True if ganger needs its kind, or `is_job` is set."""
-        wanted = is_job or is_needed_kind(api_group, kind, name) or self.is_kind_declared(api_group, kind)
-        if (kind, name) not in self._seen:
-            self._seen.add((kind, name))
-            (self.read if wanted else self.skipped)[kind] += 1
-            if len(self._seen) % _PROGRESS_EVERY == 0:
-                self.on_count(len(self._seen))
-        return wanted
-
-    def add_if_job_kind_declaration(self, listed: ListedObject) -> bool:
-        """Register the object if it declares a custom job kind; return True if so. Raises BadRequest."""
-        if found := is_job_kind_manifest(listed.heading):
-            in_file = parse_job_kinds([(msgspec.json.decode(listed.text), listed.place)])
-            self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
-        return found
-
-    def is_kind_declared(self, api_group: str, kind: str) -> bool:
-        return any(
-            each.spec.kind == kind and each.declared_kind.group == api_group for each in self.declarations
-        )
-
-
-class TimedObservation(msgspec.Struct, frozen=True, gc=False):
-    """An observation, its time in microseconds, and its place in its file.
-
-    Only objects from a saved list have a `key` (namespace/name) and a `version` (resourceVersion, or 0).
-    """
-
-    at: int
-    seen: Observation
-    place: str
-    key: str = ""
-    version: int = 0
-
-
-@dataclass(frozen=True)
-class ObservationSource:
-    """The observed objects of a file or a cluster, in order, to be read once.
-
-    `if_empty` is the error message to show if all sources are empty.
-    """
-
-    kind: str
-    moments: Iterator[TimedObservation]
-    lacks: Sequence[str] = ()
-    cluster: str = ""
-    listed: Sequence[KindListed] = ()
-    minor: int = 0
-    """The minor version that an API server has named."""
-    if_empty: str = "the cluster has no Node, Pod or PodGroup"
-    scope: ReadScope = FULL_SCOPE
-    active_pods: Mapping[str, int] = field(default_factory=dict)
-    """The `status.active` of each Job, by key, in files that the user has saved."""
 
 
 class _Fields(msgspec.Struct):
@@ -299,7 +91,7 @@ def open_file_source(
         if (content := _content_if_json_audit_log(saved)) is not None:
             yield _audit_log_source([content], name, tally, opened)
         else:
-            source = _object_list_source(saved, name, tally, namespace, asked_kind)
+            source = object_list_source(saved, name, tally, namespace, asked_kind)
             del saved  # its texts are freed with the last of their objects
             yield source
 
@@ -425,155 +217,11 @@ def _watch_lines_to_observations(lines: Iterable[_Line], tally: ReadTally) -> It
     """Yield the observations of a stream, each at the newest time that the stream has shown so far."""
     at = 0
     for change, body, seen_at, place in lines:
-        api_group, kind, key = _group_kind_and_key(body, place)
+        api_group, kind, key = group_kind_and_key(body, place)
         times = [seen_at] if seen_at else _write_times_in(body)
-        at = max(at, _newest_time(_timestamps_in(body, *times)))
+        at = max(at, newest_time(timestamps_in(body, *times)))
         if tally.count_and_check_needed(api_group, kind, key):
             yield TimedObservation(at, Observation(change, api_group, kind, body), place)
-
-
-def _object_list_source(
-    saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked_kind: str
-) -> ObservationSource:
-    """Return saved objects as one snapshot, dated by the newest timestamp among them."""
-    observations: list[tuple[Observation, str, str, int]] = []
-    skipped: Counter[str] = Counter()
-    active_pods: dict[str, int] = {}
-    times: set[str] = set()
-    undeclared: list[tuple[ObjectName, ListedObject]] = []
-
-    def add_if_needed_kind(
-        listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False
-    ) -> None:
-        if tally.count_and_check_needed(api_group, kind, key, is_job=is_job):
-            seen = Observation("ADDED", api_group, kind, listed.text)
-            observations.append((seen, listed.place, key, _resource_version_number(listed.heading)))
-        else:
-            skipped[kind] += 1
-
-    def objects_without_declarations() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
-        for file in saved.files:
-            with saved.skip_errors_if_unneeded(file, asked_kind):
-                yield from (
-                    each
-                    for each in _objects_with_kind_and_key(file)
-                    if not tally.add_if_job_kind_declaration(each[0])
-                )
-
-    for listed, (api_group, kind, key) in iter_releasing_mapped_pages(objects_without_declarations()):
-        if MASK in key and is_needed_kind(api_group, kind):
-            saved.add_masked_name(kind, key, listed.place.partition(", document ")[0])
-        times.update(_timestamps_in(listed.heading))
-        if key.startswith("/") and (
-            is_needed_kind(api_group, kind)
-            or tally.is_kind_declared(api_group, kind)
-            or (asked_kind and matches_kind_word(asked_kind, api_group, kind))
-        ):
-            listed = with_default_namespace(listed, namespace)
-            _, _, key = _group_kind_and_key(listed.heading, listed.place)
-        status = listed.heading.get("status") if kind == "Job" else None
-        if isinstance(status, dict) and isinstance(status.get("active"), int):
-            active_pods[key] = status["active"]
-        if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
-            undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
-        else:
-            add_if_needed_kind(listed, api_group, kind, key)
-    dumps = [each for file in saved.files for each in read_dump_metadata(file)]
-    asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
-    if undeclared:
-        read = (seen.object for seen, *_ in iter_releasing_mapped_pages(observations))
-        for group, kind in sorted({each[:2] for each, _ in undeclared}):
-            other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
-            tally.notes += filter(None, (describe_kind_mismatch(each, other) for each in tally.declarations))
-        texts = {each: listed.text for each, listed in undeclared}
-        jobs = {
-            *(each.kind for each in asked_for),
-            *(each.declared_kind.qualified_name for each in tally.declarations),
-        }
-        parts = select_job_parts(texts, read, asked_kind, jobs)
-        for each, listed in undeclared:
-            add_if_needed_kind(
-                listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts
-            )
-    at = _newest_time([*times, *(each.time for each in dumps)])
-    asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))
-    asked_for += infer_no_device_class_exists([each[0] for each in observations])
-    tally.notes += saved.notes
-    others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
-    remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
-    if_empty = f"{name} has no Node, Pod or PodGroup{f' ({remarks})' if remarks else ''}: {SAVE_AGAIN}"
-    return ObservationSource(
-        "objects",
-        (TimedObservation(at, *each) for each in observations),
-        [*saved.lacks, *(lack for each in dumps for lack in each.lacks)],
-        cluster=next((each.cluster for each in dumps), ""),
-        listed=list(dict.fromkeys(asked_for)),
-        minor=max((each.minor_version for each in dumps), default=0),
-        if_empty=if_empty,
-        active_pods={} if dumps else active_pods,
-        scope=saved.scope.with_limits_of(*(stated_scope(each.scope, each.lacks) for each in dumps)),
-    )
-
-
-def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
-    """Yield each object of `file` with its API group, kind and `namespace/name`.
-
-    In a folder or archive, other data is skipped. Raises BadSource if the file is truncated or of another
-    format.
-    """
-    if not (file.path or file.parts or file.messages):
-        raise BadSource(f"{file.name} {diagnose_file_without_objects(b'')}")
-    try:
-        for listed in chain.from_iterable(map(expand_into_objects, file.objects())):
-            try:
-                identity = _group_kind_and_key(listed.heading, listed.place)
-            except (BadRequest, BadSource):
-                if not file.path or _is_damaged_needed_object(listed.heading):
-                    raise
-            else:
-                yield listed, identity
-    except (BadRequest, BadSource) as error:
-        part = file.parts[-1]
-        if not part.is_json and (
-            problem := diagnose_file_without_objects(file.content[part.start : part.end])
-        ):
-            raise BadSource(f"{file.name} {problem}") from error
-        raise
-
-
-def _is_damaged_needed_object(body: dict[str, Any]) -> bool:
-    """Whether data without a kind or name is a truncated List, or a broken object that scheduling needs."""
-    kind = body.get("kind")
-    if kind is None:
-        return "apiVersion" in body and "items" in body
-    name = str(body.get("apiVersion") or "").rpartition("/")[0], str(kind)
-    return "metadata" in body and is_needed_kind(*name) and not is_read_only_kind(*name)
-
-
-def _resource_version_number(body: dict[str, Any]) -> int:
-    version = str(body["metadata"].get("resourceVersion"))
-    return int(version) if version.isdecimal() and len(version) < _MAX_VERSION_DIGITS else 0
-
-
-def _group_kind_and_key(body: dict[str, Any], place: str) -> tuple[str, str, str]:
-    kind, metadata = body.get("kind"), body.get("metadata")
-    if not isinstance(kind, str) or not kind:
-        raise BadRequest(f"{place}: kind: Required value: an object says of which kind it is")
-    if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
-        raise BadSource(f"{place}: metadata.name: Required value: an object has a name")
-    api_group = str(body.get("apiVersion") or "").rpartition("/")[0]
-    return api_group, kind, f"{metadata.get('namespace') or ''}/{metadata['name']}"
-
-
-def _timestamps_in(body: Any, *more: str | None) -> list[str]:
-    """Return the timestamp strings of an object and of its conditions."""
-    metadata, status = body.get("metadata") or {}, body.get("status") or {}
-    texts = [*more, metadata.get("creationTimestamp"), body.get("eventTime"), body.get("lastTimestamp")]
-    conditions = status.get("conditions") if isinstance(status, dict) else None
-    for condition in conditions if isinstance(conditions, list) else ():
-        if isinstance(condition, dict):
-            texts += [condition.get("lastTransitionTime"), condition.get("lastHeartbeatTime")]
-    return [text for text in texts if isinstance(text, str)]
 
 
 def _write_times_in(body: Any) -> list[str | None]:
@@ -582,12 +230,3 @@ def _write_times_in(body: Any) -> list[str | None]:
     if not isinstance(entries, list):
         return []
     return [entry.get("time") for entry in entries if isinstance(entry, dict)]
-
-
-def _newest_time(times: Iterable[str]) -> int:
-    """The newest of `times` in microseconds; 0 if there is none."""
-    newest = 0
-    for text in times:
-        with suppress(ValueError):  # the observer reports what is wrong with the object
-            newest = max(newest, parse_rfc3339(text))
-    return newest

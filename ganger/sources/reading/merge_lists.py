@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
 from ganger.domain.log.observed_events import FULL_SCOPE
 from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.domain.workloads.trimming.trimmed_objects import Source
-from ganger.sources.reading.files import BadSource, ObservationSource, TimedObservation
+from ganger.sources.reading.observation_source import BadSource, ObservationSource, TimedObservation
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 
 

@@ -24,8 +24,8 @@ from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.domain.workloads.read_scope import scope_of
 from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.domain.workloads.user_job_kinds import job_kind_events
-from ganger.sources.reading.files import ObservationSource, TimedObservation
 from ganger.sources.reading.merge_lists import check_any_pod_on_listed_node, merge_object_lists
+from ganger.sources.reading.observation_source import ObservationSource, TimedObservation
 from ganger.sources.saved.mapped_text import iter_releasing_mapped_pages
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock

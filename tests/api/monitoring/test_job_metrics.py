@@ -14,7 +14,8 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
 from ganger.record.progress import RecorderProgress
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.errors import StoreUnavailable
 from ganger.why.waiting.by_cause import JobsByCause

@@ -15,7 +15,8 @@ from ganger.api.pages.paging import paginate
 from ganger.api.pages.routes import MEMBERS_PER_PAGE
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.report.projection import ProjectionStopped, build_projection
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log

@@ -6,7 +6,8 @@ from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.cli.main import run
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.testing.manifests import priority_class
 from ganger.why.answer.headline import headline_of

@@ -14,7 +14,8 @@ from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ClusterObserved, NodeAdded
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page

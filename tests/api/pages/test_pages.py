@@ -22,7 +22,8 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class

@@ -13,7 +13,8 @@ from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import node, pod
 from support.objects.job_objects import batch_job

@@ -10,7 +10,8 @@ import pytest
 from ganger.api.tenants.common_words import WORD, is_common_word
 from ganger.domain.log.envelope import Writers
 from ganger.domain.log.events import NodeAdded, NodeDeleted
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.testing.manifests import node, pod
 from support.objects.autoscaler_status import config_map, status_text

@@ -9,7 +9,7 @@ from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 from ganger.sources.api_server.opening import open_live_cluster_source
-from ganger.sources.reading.files import ObservationSource, ReadTally
+from ganger.sources.reading.observation_source import ObservationSource, ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.whatif.whatif import whatif

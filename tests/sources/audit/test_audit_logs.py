@@ -28,7 +28,8 @@ from ganger.domain.state.state import State
 from ganger.history.history import object_history
 from ganger.history.times.moments import resolve_moment
 from ganger.sources.reading.audit_logs import open_audit_log
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.why.question import why

@@ -13,7 +13,8 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.sources.audit.entries import AuditedRequest, is_audit_log
 from ganger.sources.audit.followed_objects import apply_strategic_merge
 from ganger.sources.reading.audit_logs import RequestsByTime, open_audit_log
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.store.files.compression import open_archive
 from support.objects.build import Manifest, group, node, pod
 

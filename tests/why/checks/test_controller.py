@@ -9,7 +9,8 @@ from ganger.cli.main import run
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.history.lookup.named_jobs import JobFinder
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.question import why_job
 from support.commands.serving import serving

@@ -11,7 +11,8 @@ from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.sources.reading.dump_writer import write_dump
-from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.files import open_file_source
+from ganger.sources.reading.observation_source import ReadTally
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, new_job, replicated, subject
 from support.questions.asking import answer, case_of
