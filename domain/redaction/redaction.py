@@ -31,6 +31,7 @@ from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.domain.volumes.facts import parse_pod_volumes
+from ganger.domain.volumes.topology import TOPOLOGY_ALIASES
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
@@ -54,6 +55,7 @@ _WELL_KNOWN_KEYS = frozenset(
         *_DEVICE_LABELS,
         *INDEX_LABELS,
         *POD_NAME_LABELS,
+        *TOPOLOGY_ALIASES,
         TASK_LABEL,
         INFER_GANG,
         RUN_SECONDS,
@@ -80,9 +82,6 @@ _WELL_KNOWN_KEYS = frozenset(
         "node.kubernetes.io/unreachable",
         "node.kubernetes.io/unschedulable",
         "pod-template-hash",
-        "topology.disk.csi.azure.com/zone",
-        "topology.ebs.csi.aws.com/zone",
-        "topology.gke.io/zone",
     }
 )
 """Keys of labels, taints, annotations and finalizers that have the same meaning in every cluster."""

@@ -10,12 +10,18 @@ ZONE = "topology.kubernetes.io/zone"
 REGION = "topology.kubernetes.io/region"
 HOSTNAME = "kubernetes.io/hostname"
 
-_CURRENT_KEYS = {
+_DEPRECATED_KEYS = {
     "failure-domain.beta.kubernetes.io/zone": ZONE,
     "failure-domain.beta.kubernetes.io/region": REGION,
-    ZONE: ZONE,
-    REGION: REGION,
 }
+_CURRENT_KEYS = {**_DEPRECATED_KEYS, ZONE: ZONE, REGION: REGION}
+TOPOLOGY_ALIASES = {
+    **_DEPRECATED_KEYS,
+    "topology.disk.csi.azure.com/zone": ZONE,
+    "topology.ebs.csi.aws.com/zone": ZONE,
+    "topology.gke.io/zone": ZONE,
+}
+"""The labels that Karpenter takes for the zone or the region: deprecated ones, and those of CSI drivers."""
 
 Reach: TypeAlias = tuple[SelectorTerm, ...] | None
 """Terms of which a node must meet one; None allows all nodes."""

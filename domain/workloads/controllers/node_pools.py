@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.taints import Taint, format_taint, is_taint_tolerated, parse_taint
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.state import State
-from ganger.domain.volumes.topology import REGION, ZONE
+from ganger.domain.volumes.topology import TOPOLOGY_ALIASES
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -34,11 +34,7 @@ _LABEL_ALIASES: Final = {
     "beta.kubernetes.io/arch": "kubernetes.io/arch",
     "beta.kubernetes.io/instance-type": _INSTANCE_TYPE,
     "beta.kubernetes.io/os": "kubernetes.io/os",
-    "failure-domain.beta.kubernetes.io/region": REGION,
-    "failure-domain.beta.kubernetes.io/zone": ZONE,
-    "topology.disk.csi.azure.com/zone": ZONE,
-    "topology.ebs.csi.aws.com/zone": ZONE,
-    "topology.gke.io/zone": ZONE,
+    **TOPOLOGY_ALIASES,
 }
 """The NormalizedLabels of Karpenter, and of its providers for AWS, Azure and GCP."""
 _CLOUD_LABELS: Final = re.compile(
