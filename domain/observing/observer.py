@@ -63,7 +63,6 @@ from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, with_parsed_status
 from ganger.domain.workloads.read_kinds.field_selection import as_json, controlling_owner
 from ganger.domain.workloads.read_kinds.other_schedulers import explains_wait
 from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
@@ -201,11 +200,9 @@ class Observer:
             if declared is not None and seen.change == "DELETED":
                 yield from self._only_read.drop(declared, key)
                 yield from self._gangs.update_gangs_for_job(declared.name, key, None, None)
-            elif declared is AUTOSCALER_STATUS:
-                parsed = with_parsed_status(as_json(seen.object), at)
-                key, _ = yield from self._only_read.observe(declared, None, parsed, seen.version)
             elif declared is not None:  # it may be a gang, too
-                key, job = yield from self._only_read.observe(declared, reader, seen.object, seen.version)
+                source = declared.parse(as_json(seen.object), at) if declared.parse else seen.object
+                key, job = yield from self._only_read.observe(declared, reader, source, seen.version)
                 yield from self._gangs.update_gangs_for_job(declared.name, key, seen.object, job)
         except PARSE_ERRORS as error:
             yield from self.report_unreadable(seen, error)

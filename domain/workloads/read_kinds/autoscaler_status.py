@@ -26,21 +26,6 @@ MAX_SILENCE_US: Final = 15 * 60 * SECOND
 _LEFT_OVER_US: Final = 7 * 24 * 3600 * SECOND
 """The age at which a status is taken for the remains of an autoscaler that was uninstalled."""
 
-AUTOSCALER_STATUS: Final = ReadKind(
-    Kind(name="ConfigMap", group="", versions=("v1",), plural="configmaps"),
-    fields(
-        status=fields(
-            "health silentSince isLeftOver",
-            groups=fields(
-                "minSize maxSize target registered ready notStarted unregistered longUnregistered "
-                "health scaleUp scaleUpSince errorCode",
-                name=FieldContent.TEXT,  # so that it is redacted as in the messages of Events
-                errorMessage=FieldContent.TEXT,
-            ),
-        )
-    ),
-)
-
 _WRITTEN_AT: Final = re.compile(
     r"^(?:time:|Cluster-autoscaler status at) \W?(\S+) ([\d:]+)\S* ([+-]\d\d)(\d\d)", re.MULTILINE
 )
@@ -179,3 +164,20 @@ def _value_at(value: Any, path: str) -> Any:
     for name in path.split("."):
         value = value.get(name) if isinstance(value, dict) else None
     return value
+
+
+AUTOSCALER_STATUS: Final = ReadKind(
+    Kind(name="ConfigMap", group="", versions=("v1",), plural="configmaps"),
+    fields(
+        status=fields(
+            "health silentSince isLeftOver",
+            groups=fields(
+                "minSize maxSize target registered ready notStarted unregistered longUnregistered "
+                "health scaleUp scaleUpSince errorCode",
+                name=FieldContent.TEXT,  # so that it is redacted as in the messages of Events
+                errorMessage=FieldContent.TEXT,
+            ),
+        )
+    ),
+    parse=with_parsed_status,
+)

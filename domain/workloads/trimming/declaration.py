@@ -94,7 +94,8 @@ class ReadKind(NamedTuple):
     the verified API versions; others are read too. `narrow_status` is a function that trims the status
     further. `if_managed` names a status counter that is stored only if the spec has `managedBy`, since the
     Pods may then be in another cluster. `derive` computes extra fields from an object's name and JSON, to
-    summarize fields that must not be stored.
+    summarize fields that must not be stored. `parse` rewrites the JSON before all of this, given the time of
+    the observation.
     """
 
     kind: Kind
@@ -103,6 +104,7 @@ class ReadKind(NamedTuple):
     narrow_status: Callable[[dict[str, Any]], dict[str, Any]] | None = None
     if_managed: str = ""
     derive: Callable[[str, bytes | msgspec.Raw], dict[str, Any]] | None = None
+    parse: Callable[[bytes | msgspec.Raw, int], bytes | msgspec.Raw] | None = None
 
     @property
     def name(self) -> str:

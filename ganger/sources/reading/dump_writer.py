@@ -21,7 +21,6 @@ from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_with
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, SCHEDULING_KINDS_BY_NAME
-from ganger.domain.workloads.read_kinds.autoscaler_status import AUTOSCALER_STATUS, with_parsed_status
 from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
 from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
@@ -122,8 +121,8 @@ def trim_for_dump(
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
     declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
-    if declared is AUTOSCALER_STATUS:
-        text = with_parsed_status(text, at)
+    if declared is not None and declared.parse is not None:
+        text = declared.parse(text, at)
     body, read_fields = decode_exactly(text), _field_tree_to_dump(*name, declared)
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_worth_storing(event):
