@@ -24,9 +24,10 @@ from ganger.domain.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
     lasting_limit,
     need_hidden_from_autoscaler,
+    scale_up_answers,
 )
 from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
+from ganger.domain.workloads.reporters import karpenter
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.schedule.api_requests import pod_api_path
 from ganger.schedule.disruptions import has_disruption_target, is_own_preemption
@@ -120,11 +121,7 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
 
 def is_node_arriving(state: State, pod: Pod, now: int) -> bool:
     """Return whether an autoscaler's last answer to `pod` is a node that is neither ready nor overdue."""
-    answers = (
-        cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
-        for said in events_about(state, pod.namespace, pod.uid)
-    )
-    answer = next(filter(None, answers), None)
+    answer = next(scale_up_answers(events_about(state, pod.namespace, pod.uid)), None)
     if answer is None or not answer.coming:
         return False
     is_registered = answer.node in state.node_records

@@ -5,9 +5,10 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.node_selectors import equals_requirement
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
@@ -28,7 +29,13 @@ from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_stat
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
-from ganger.domain.workloads.reporters.cluster_autoscaler import CLUSTER_AUTOSCALER, Distance, ScaleUpObstacle
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
+from ganger.domain.workloads.reporters.cluster_autoscaler import (
+    CLUSTER_AUTOSCALER,
+    Distance,
+    ScaleUpAnswer,
+    ScaleUpObstacle,
+)
 from ganger.domain.workloads.reporters.karpenter import KARPENTER
 
 SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
@@ -70,6 +77,13 @@ def autoscaler_of(state: State) -> str:
     if state.read_objects.get(NODE_POOL.name):
         return next(found, KARPENTER)
     return next(found, CLUSTER_AUTOSCALER if status else "")
+
+
+def scale_up_answers(events: Iterable[Quoted]) -> Iterator[ScaleUpAnswer]:
+    """Yield the answers of either autoscaler among the Events about a Pod."""
+    for event in events:
+        if answer := cluster_autoscaler.parse_scale_up_event(event) or karpenter.parse_scale_up_event(event):
+            yield answer
 
 
 def count_pods_without_room(

@@ -108,9 +108,6 @@ _OBSTACLES: Final = {
     ),
     "node affinity/selector|node selector": WRONG_LABELS,
 }
-_UNKNOWN_REASON: Final = ScaleUpObstacle(
-    "it gives its reason in its message", f"remove the cause that {CLUSTER_AUTOSCALER} names"
-)
 
 
 def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
@@ -152,12 +149,17 @@ def count_refusal_reasons(message: str) -> Counter[ScaleUpObstacle]:
     """Return how many node groups have each reason of a refusal."""
     _, *parts = _COUNTED_REASON.split(message)
     parts = parts or ["1", message]
+    unknown = unknown_reason_obstacle(CLUSTER_AUTOSCALER)
     reasons = Counter[ScaleUpObstacle]()
     for text, count in sorted(zip(parts[1::2], parts[::2], strict=True)):
         known = (obstacle for words, obstacle in _OBSTACLES.items() if re.search(words, text))
         short = _INSUFFICIENT.search(text)
-        reasons[size_obstacle(short[1]) if short else next(known, _UNKNOWN_REASON)] += int(count)
+        reasons[size_obstacle(short[1]) if short else next(known, unknown)] += int(count)
     return reasons
+
+
+def unknown_reason_obstacle(autoscaler: str) -> ScaleUpObstacle:
+    return ScaleUpObstacle("it gives its reason in its message", f"remove the cause that {autoscaler} names")
 
 
 def taint_keys_in(message: str) -> list[str]:

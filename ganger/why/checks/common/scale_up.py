@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
-from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US
+from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
@@ -31,13 +31,8 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     replies = []
     current_answers: dict[tuple[PodShape, ScaleUpAnswer], ScaleUpAnswer | None] = {}
     for pod in (*unbound_pods(case), *_other_members_without_room(case)):
-        parsed = (
-            cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
-            for said in case.kube_events_about(pod.uid)
-        )
-        answers = list(
-            takewhile(lambda each: not _is_node_initialized(case, each.node), filter(None, parsed))
-        )
+        parsed = scale_up_answers(case.kube_events_about(pod.uid))
+        answers = list(takewhile(lambda each: not _is_node_initialized(case, each.node), parsed))
         if not answers:
             continue
         answer, in_a_row = answers[0], takewhile(lambda each: each.coming, answers)

@@ -38,6 +38,7 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
     Distance,
     ScaleUpAnswer,
     ScaleUpObstacle,
+    unknown_reason_obstacle,
 )
 from ganger.domain.workloads.reporters.karpenter import KARPENTER, NODE_CLAIM_EVENT_NAMESPACE
 from ganger.why.case.case import Case
@@ -344,9 +345,7 @@ def _obstacle_in(
 def _no_scale_up_finding(
     case: Case, count: int, who: str, obstacle: ScaleUpObstacle | None, said: Quoted | None
 ) -> Finding:
-    obstacle = obstacle or ScaleUpObstacle(
-        "it gives its reason in its message", f"remove the cause that {who} names"
-    )
+    obstacle = obstacle or unknown_reason_obstacle(who)
     clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
     if obstacle.provider_error:
         clause += (_private_error(who, obstacle.provider_error),)
