@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.rack import topology_labels_down_to
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.conditions import UNSCHEDULABLE
@@ -26,6 +27,7 @@ from ganger.domain.workloads.controllers.scale_up import (
     need_hidden_from_autoscaler,
     scale_up_answers,
 )
+from ganger.domain.workloads.read_kinds.autoscaler_status import autoscaler_status
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import karpenter
 from ganger.domain.workloads.trimming.verdicts import GATED
@@ -36,6 +38,8 @@ from ganger.schedule.status_patches import changed_conditions, find_condition
 WAITING_FOR_GANG: Final = "WaitingForGang"
 NO_SCALE_UP: Final = "UnschedulableWithoutScaleUp"
 """The reasons of Pods for which no node must be bought. Autoscalers react only to `Unschedulable`."""
+_STATUS_LAG_US: Final = 60 * SECOND
+"""Cluster Autoscaler's status shows a scale-up one loop after its Event. A loop can be slow."""
 
 
 class DesiredPodStatus(NamedTuple):
@@ -120,10 +124,16 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
 
 
 def is_node_arriving(state: State, pod: Pod, now: int) -> bool:
-    """Return whether an autoscaler's last answer to `pod` is a node that is neither ready nor overdue."""
+    """Return whether an autoscaler's last answer to `pod` is a node that is still on its way."""
     answer = next(scale_up_answers(events_about(state, pod.namespace, pod.uid)), None)
     if answer is None or not answer.coming:
         return False
+    status = autoscaler_status(state)
+    groups = [each for each in status.groups if each.name in answer.groups] if status else []
+    if any(each.is_scaling_up for each in groups):
+        return True
+    if groups and all(each.is_in_backoff for each in groups):
+        return now - answer.said.last <= _STATUS_LAG_US
     is_registered = answer.node in state.node_records
     if is_registered and not karpenter.is_node_initializing(state.nodes.facts(answer.node).labels):
         return False

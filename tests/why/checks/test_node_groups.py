@@ -1,9 +1,7 @@
 """`why` finds the node group that matters, in clusters that were saved beside Cluster Autoscaler 1.34.5."""
 
-import gzip
 import json
 import re
-from copy import deepcopy
 
 import pytest
 
@@ -11,11 +9,9 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import render_finding
 from ganger.why.checks.runner import findings_of
 from support.commands.cli_world import Ganger
-from support.paths import DATA
+from support.objects.node_groups import CASES, objects_of
 from support.questions.asking import case_of
 
-CASES = json.loads(gzip.decompress((DATA / "saved_clusters/node_groups/cases.json.gz").read_bytes()))
-"""Each has patterns that the answer `must` and `must_not` have, and the `remedy` that started the job."""
 FULL = "max node group size reached"
 BACKOFF = "in backoff after failed scale-up"
 
@@ -29,12 +25,6 @@ def why(tmp_path, capsys, monkeypatch):
         return re.sub(r"\n {15,}", " ", out)
 
     return run
-
-
-def objects_of(name, *without):
-    """Return a saved cluster without the objects of some kinds, or the Events of some reasons."""
-    objects = deepcopy(CASES[name]["items"])
-    return [each for each in objects if each["kind"] not in without and each.get("reason") not in without]
 
 
 def with_refusal(objects, reasons):
