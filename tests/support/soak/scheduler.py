@@ -300,7 +300,7 @@ class _FaultInjector:
             said = [condition_of(each).get("message", "") for each in members if not node_of(each)]
             if not all(said):
                 yield f"a Pod of {name} waits without a condition"
-            elif len(said) < len(members) and not all("short" in each for each in said):
+            elif len(said) < len(members) and not all("below its minimum" in each for each in said):
                 yield f"{name} is short, and its Pods say {said}"
 
     def _end_gangs(self) -> None:
