@@ -200,10 +200,18 @@ class Reservations:
 
     def _latest_end(self, job: JobRecord, loss: Loss) -> int:
         keep, return_end = self._policy.hold_for_lost_member_us or 0, job.latest_return_end or 0
-        last = max(each.ended_at or 0 for each in job.losses)
         if job.is_gang and loss.ended_at <= return_end:
-            return max(last + backoff_after(max(job.failed, job.lost)) + keep, return_end) + SLACK
+            return max(self._latest_replacement(job), return_end) + SLACK
         return 0 if job.is_gang and return_end and not job.bound else loss.ended_at + keep + SLACK
+
+    def _latest_replacement(self, job: JobRecord) -> int:
+        """Return the end of `holdForLostMember` after the backoff of the Job controller."""
+        last = max(each.ended_at or 0 for each in job.losses)
+        return last + backoff_after(max(job.failed, job.lost)) + (self._policy.hold_for_lost_member_us or 0)
+
+    def _resists_holds(self, share: Share) -> bool:
+        """Return whether not even the hold of a higher priority may take `share`."""
+        return share.rule is Rule.LOST_POD and self._objects.now < self._latest_replacement(share.job) + SLACK
 
     def _is_intact(self, job: JobRecord, loss: Loss) -> bool:
         """Return whether the node of `loss` can take the replacement."""
@@ -265,6 +273,7 @@ class Reservations:
             return False
         free = self.free_gpus(self._refusals.good_nodes(job), lambda pod: pod.priority >= job.priority)
         taken = [each for each in shares_against(job, shares) if each.rule is not Rule.HOLD]
+        taken += (each for each in shares if each.job.priority < job.priority and self._resists_holds(each))
         for share in taken:
             if share.node in free:
                 free[share.node] -= share.job.gpus
