@@ -81,6 +81,7 @@ class NoHoldReason(enum.StrEnum):
     TOO_LONG = "tooLong"
     OTHER_HOLDS = "otherHolds"
     NEVER_FITS = "neverFits"
+    KEPT_CAPACITY = "keptCapacity"
     PASSED = "passed"
 
 
@@ -202,6 +203,8 @@ def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None 
         demand = state.queue.refused.demand_of(entity.name)
         pause = demand and state.gpu.setbacks.holds.get(state.queue.refused.lines[demand][0][1])
         return NoHold(NoHoldReason.PASSED, pause.until_us) if pause and now < pause.until_us else None
+    if outcome.reason is NoHoldReason.NEVER_FITS and review.kept_capacity_closed_to(entity):
+        return NoHold(NoHoldReason.KEPT_CAPACITY)
     if outcome.expected_end_us is None:
         return outcome
     return outcome._replace(
@@ -289,9 +292,7 @@ class _HoldReview:
         if not self._outcomes or len(of_class.lines) == 1 or not are_hold_bounds_valid(self._state):
             return False
         if (bounds := self._bounds.get(of_class)) is None:
-            bounds = HoldBounds(
-                self._state, self.now, of_class.rounded, self._kept_capacity_closed_to(entity)
-            )
+            bounds = HoldBounds(self._state, self.now, of_class.rounded, self.kept_capacity_closed_to(entity))
             self._bounds[of_class] = bounds
         if self._holders and not (bounds.eligible_nodes & ~self._holders_contested_nodes()).any():
             return True
@@ -306,7 +307,7 @@ class _HoldReview:
     def _kept_capacity_reservations(self) -> list[Reservation]:
         return kept_capacity_reservations(self._state, self._policy, self.now)
 
-    def _kept_capacity_closed_to(self, entity: Entity) -> list[NodeReservation]:
+    def kept_capacity_closed_to(self, entity: Entity) -> list[NodeReservation]:
         return [
             share
             for each in self._kept_capacity_reservations
@@ -367,7 +368,7 @@ class _HoldReview:
         candidates: dict[tuple[str, int], HoldCandidate] = cache["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
             forecast, earlier = Forecast(state, self.now, entity.name), cache["earlier"].get(key)
-            kept = self._kept_capacity_closed_to(entity)
+            kept = self.kept_capacity_closed_to(entity)
             candidates[key] = (earlier and earlier.copy_with_new_forecast(forecast, kept)) or HoldCandidate(
                 forecast, entity, kept
             )

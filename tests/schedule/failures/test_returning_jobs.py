@@ -483,3 +483,21 @@ def test_why_advises_gang_to_wait_for_its_own_terminating_pod(cluster_of):  # no
     told = answer(cluster, train)
     assert told.would_help[0].change == "wait until its own terminating Pods have ended"
     assert told.findings[0].summary == "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that"
+
+
+def test_a_hold_waits_for_the_kept_capacity_of_a_lower_priority_and_why_says_so(cluster_of):  # noqa: F811
+    cluster = cluster_of(3, hold_after_us=HOUR, hold_factor_millionths=0)
+    low = cluster.submit("red/low", 2, work=DAY)
+    cluster.submit("blue/peer", priority=100, work=DAY)
+    large = cluster.submit("green/large", 3, priority=100, work=DAY)
+    cluster.run(HOUR - 10 * SECOND)
+    crash(cluster, low)
+    cluster.run(15 * SECOND)
+    case = Case(
+        cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.parse(f"Job/{large.key}")
+    )
+    clauses = str([each.clauses for each in findings_of(case)])
+    assert "would not fit" not in clauses
+    assert "it needs capacity that is kept for the Pods that another job expects" in clauses
+    cluster.run(5 * MINUTE)
+    assert list(cluster.world.state.gpu.holds) == [f"PodGroup/{large.key}"]

@@ -238,6 +238,8 @@ def _why_no_reservation_clauses(case: Case, entity: Entity, no_hold: NoHold) -> 
     elif no_hold.reason is NoHoldReason.PASSED:
         holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"
         yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
+    elif no_hold.reason is NoHoldReason.KEPT_CAPACITY:
+        yield ("it needs capacity that is kept for the Pods that another job expects",)
     elif no_hold.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_pods_of(entity)))) == 1:
             yield ("it would not fit after the jobs that can end have ended",)
