@@ -50,7 +50,8 @@ class OwnReservationCheck(Check):
       See docs/reference/gpu-policy.md#holds.
     - `scheduling.holdsLater`: No nodes are reserved for the gang. It has waited less than `holdAfter`, the
       jobs in its way are expected to run too long (`holdFactor`), another gang comes first, Pods of higher
-      priority kept taking its nodes, or it would not fit even after the other jobs have ended.
+      priority kept taking its nodes, it needs capacity that is kept for another job's Pods, or it would not
+      fit even after the other jobs have ended.
     - `scheduling.roomKept`: Capacity is reserved for the replacement of a lost member, for the next Pod of a
       Deployment or StatefulSet, or for the Pods that follow a leader. A gang that has lost Pods keeps its
       place. See docs/reference/gpu-policy.md#a-job-keeps-its-place.
