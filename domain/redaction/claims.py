@@ -22,18 +22,12 @@ from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.log import events as ev
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
+from ganger.domain.volumes.topology import ZONE_KEYS
 
 BOOLEAN_KEYS: Final = frozenset(
     {*DEFAULT_CLASS_ANNOTATIONS, EXTENDED_RESOURCE_ANNOTATION, "resource.kubernetes.io/admin-access"}
 )
 """Labels and annotations whose value `true` has a meaning."""
-
-ZONE_KEYS: Final = frozenset(
-    f"{domain}.kubernetes.io/{name}"
-    for domain in ("failure-domain.beta", "topology")
-    for name in ("region", "zone")
-)
-"""Labels in which a volume can have several values, as `a__b`."""
 
 WELL_KNOWN: Final = frozenset(
     {

@@ -31,7 +31,7 @@ from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.domain.volumes.facts import parse_pod_volumes
-from ganger.domain.volumes.topology import TOPOLOGY_ALIASES
+from ganger.domain.volumes.topology import TOPOLOGY_ALIASES, ZONE_KEYS
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 
@@ -535,7 +535,7 @@ class Redactor:
             return value
         if (key in _DEVICE_LABELS or key == INFER_GANG) and (value in ("true", "false") or _is_number(value)):
             return value
-        if key in claims.ZONE_KEYS and "__" in value:
+        if key in ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))
         is_amount = key in self._numeric or key in INDEX_LABELS
         if is_amount and _is_number(value):

@@ -15,6 +15,8 @@ _DEPRECATED_KEYS = {
     "failure-domain.beta.kubernetes.io/region": REGION,
 }
 _CURRENT_KEYS = {**_DEPRECATED_KEYS, ZONE: ZONE, REGION: REGION}
+ZONE_KEYS = frozenset(_CURRENT_KEYS)
+"""Labels in which a volume can have several values, as `a__b`."""
 TOPOLOGY_ALIASES = {
     **_DEPRECATED_KEYS,
     "topology.disk.csi.azure.com/zone": ZONE,

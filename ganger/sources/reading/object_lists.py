@@ -6,9 +6,7 @@ from itertools import chain
 from typing import Any, Final
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import (
-    Kind,
-)
+from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.observing.observer import Observation
@@ -19,9 +17,7 @@ from ganger.domain.workloads.undeclared_kinds import (
     select_job_parts,
     undeclared_job_kind,
 )
-from ganger.domain.workloads.user_job_kinds import (
-    describe_kind_mismatch,
-)
+from ganger.domain.workloads.user_job_kinds import describe_kind_mismatch
 from ganger.sources.reading.listed_objects import ListedObject, expand_into_objects, with_default_namespace
 from ganger.sources.reading.observation_source import (
     BadSource,

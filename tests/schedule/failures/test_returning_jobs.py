@@ -37,9 +37,13 @@ def crash(cluster, job):
     cluster.run(0)
 
 
-def summaries(cluster, job):
+def findings(cluster, job):
     case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.parse(f"Job/{job.key}"))
-    return [each.summary[0] for each in findings_of(case)]
+    return findings_of(case)
+
+
+def summaries(cluster, job):
+    return [each.summary[0] for each in findings(cluster, job)]
 
 
 def test_crashed_gang_keeps_its_nodes_and_restarts_after_job_backoff(cluster):
@@ -493,10 +497,7 @@ def test_a_hold_waits_for_the_kept_capacity_of_a_lower_priority_and_why_says_so(
     cluster.run(HOUR - 10 * SECOND)
     crash(cluster, low)
     cluster.run(15 * SECOND)
-    case = Case(
-        cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.parse(f"Job/{large.key}")
-    )
-    clauses = str([each.clauses for each in findings_of(case)])
+    clauses = str([each.clauses for each in findings(cluster, large)])
     assert "would not fit" not in clauses
     assert "it needs capacity that is kept for the Pods that another job expects" in clauses
     cluster.run(5 * MINUTE)
