@@ -13,6 +13,7 @@ import yaml
 from ganger.domain.kube.wording import plural
 from ganger.domain.workloads.jobs.harmless_fields import POD_TEMPLATE, SPECS
 from ganger.testing.manifests import node
+from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 
@@ -96,10 +97,6 @@ def plane(tmp_path_factory, webhook_config):
         config.with_stem("reader").write_text(as_reader)
         hook = {"name": "pods.example.com", "admissionReviewVersions": ["v1"], "sideEffects": "None"}
         hook |= {"clientConfig": webhook_config, "rules": OF_PODS}
-        rule = "object.spec.containers.all(each, each.image.startsWith('registry.example/'))"
-        validations = [{"expression": rule, "message": "images must come from registry.example"}]
-        policy = {"matchConstraints": {"resourceRules": OF_PODS}, "validations": validations}
-        binding = {"policyName": "registry", "validationActions": ["Deny"]}
         rights = [
             {"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]},
             {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": ["create"]},
@@ -108,12 +105,13 @@ def plane(tmp_path_factory, webhook_config):
         subjects = [{"kind": "User", "name": "reader"}]
         for each in (
             manifest(ADMISSION, "MutatingWebhookConfiguration", "pods", webhooks=[hook]),
-            manifest(ADMISSION, "ValidatingAdmissionPolicy", "registry", spec=policy),
-            manifest(ADMISSION, "ValidatingAdmissionPolicyBinding", "registry", spec=binding),
             manifest(f"{RBAC}/v1", "ClusterRole", "submits", rules=rights),
             manifest(f"{RBAC}/v1", "ClusterRoleBinding", "submits", roleRef=role, subjects=subjects),
         ):
             server.post(f"/apis/{each['apiVersion']}/{plural(each['kind']).lower()}", each)
+        rule = "object.spec.containers.all(each, each.image.startsWith('registry.example/'))"
+        validation = {"expression": rule, "message": "images must come from registry.example"}
+        enforce_policy(server.client, "registry", "pods", validation)
         server.post("/api/v1/nodes", node("a", cpu=8), node("tainted", cpu=8))
         merging = {"Content-Type": "application/merge-patch+json"}
         for name, taints in (("a", None), ("tainted", [{"key": "gpu", "effect": "NoSchedule"}])):
@@ -123,7 +121,7 @@ def plane(tmp_path_factory, webhook_config):
             path = "/api/v1/namespaces/default/pods?dryRun=All"
             return "denied" in server.client.post(path, json=first_pod(given)).text
 
-        wait_until(lambda: is_refused(job(image="app")) and is_refused(job("login")), "admission is active")
+        wait_until(lambda: is_refused(job("login")), "the webhook is called")
         yield server, config
 
 

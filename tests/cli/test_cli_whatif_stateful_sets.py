@@ -5,36 +5,19 @@ import json
 import pytest
 
 from ganger.domain.kube.wording import plural
-from ganger.testing.manifests import node, pod
+from ganger.testing.manifests import node
+from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects.submitted_jobs import claim_of, deployment, thing
 from support.real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 
 pytestmark = [needs_assets, pytest.mark.slow]
 
-CORE, ADMISSION = "/api/v1/namespaces/default", "admissionregistration.k8s.io/v1"
+CORE = "/api/v1/namespaces/default"
 RULES = (
     "object.metadata.ownerReferences[0].kind in ['ReplicaSet', 'StatefulSet']",
     "!has(object.spec.volumes) || object.spec.volumes.all(each, !has(each.ephemeral))",
 )
-
-
-def add_policy(real):
-    of_pods = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-    validations = [{"expression": rule} for rule in RULES]
-    specs = {
-        "ValidatingAdmissionPolicy": {
-            "matchConstraints": {"resourceRules": [of_pods]},
-            "validations": validations,
-        },
-        "ValidatingAdmissionPolicyBinding": {"policyName": "pods", "validationActions": ["Deny"]},
-    }
-    for kind, spec in specs.items():
-        path = f"/apis/{ADMISSION}/{plural(kind).lower()}"
-        real.client.post(path, json=thing(ADMISSION, kind, "pods", spec, "")).raise_for_status()
-    wait_until(
-        lambda: "denied" in real.client.post(f"{CORE}/pods?dryRun=All", json=pod("a")).text, "it is active"
-    )
 
 
 def add_bound_claim(real, name, host):
@@ -63,7 +46,7 @@ def real(tmp_path_factory):
         }.items():
             add_bound_claim(cluster, f"data-{name}", host)
         with cluster.kube_scheduler():
-            add_policy(cluster)
+            enforce_policy(cluster.client, "pods", "pods", *({"expression": rule} for rule in RULES))
             yield cluster
 
 

@@ -12,6 +12,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
 from ganger.worker.clocks import wall_us
+from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from support.real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
 from support.real_cluster.gateway import Gateway, Refusal
@@ -81,23 +82,11 @@ with_quick_holds = pytest.mark.parametrize("world", [[QUICK_HOLDS]], ids=["quick
 
 
 def refuse_bindings_to_two_nodes(world: World) -> None:
-    rule = {"apiGroups": [""], "apiVersions": ["*"], "operations": ["*"], "resources": ["pods/binding"]}
     validations = [
         {"expression": f"object.target.name != '{REFUSES_DRY_RUNS}'"},
         {"expression": f"object.target.name != '{REFUSES_BINDINGS}' || request.dryRun"},
     ]
-    path, named = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic", {"name": "guard"}
-    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": validations}
-    post(world, f"{path}ies", {"metadata": named, "spec": policy})
-    binding = {"policyName": "guard", "validationActions": ["Deny"]}
-    post(world, f"{path}ybindings", {"metadata": named, "spec": binding})
-
-    def is_in_force() -> bool:
-        trial = {"metadata": {"name": "trial"}, "target": {"name": REFUSES_DRY_RUNS}}
-        reply = world.cluster.client.post(f"{pods_path('default')}/trial/binding?dryRun=All", json=trial)
-        return "guard" in reply.text
-
-    wait_until(is_in_force, "the admission policy is in force")
+    enforce_policy(world.cluster.client, "guard", "pods/binding", *validations)
 
 
 def pods_path(namespace: str) -> str:

@@ -13,6 +13,7 @@ from ganger.sources.api_server.errors import Unreachable
 from ganger.store.errors import StoreFull, StoreReadOnly
 from ganger.testing.manifests import node, pod
 from ganger.worker.peers import TTL_S
+from support.api_servers.admission_policies import enforce_policy, lift_policy
 from support.api_servers.binding_api_server import BindingApiServer
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.real_cluster.cluster import node_of, shared_cluster
@@ -161,18 +162,13 @@ def test_replica_waits_lease_duration_seconds_before_taking_foreign_lease(world,
 
 
 @contextmanager
-def refusing(cluster, group, resource):
+def refusing(cluster, resource):
     """A real admission policy refuses all writes of `resource`, with 422."""
-    rule = {"apiGroups": [group], "apiVersions": ["*"], "operations": ["*"], "resources": [resource]}
     only_ganger = {"expression": "!request.userInfo.username.endsWith(':ganger-scheduler')"}
-    path, name = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic", f"no-{resource[:4]}"
-    for plural, spec in (
-        ("ies", {"matchConstraints": {"resourceRules": [rule]}, "validations": [only_ganger]}),
-        ("ybindings", {"policyName": name, "validationActions": ["Deny"]}),
-    ):
-        cluster.client.post(path + plural, json={"metadata": {"name": name}, "spec": spec}).raise_for_status()
+    name = f"no-{resource[:4]}"
+    enforce_policy(cluster.client, name, resource, only_ganger, operation="*")
     yield
-    cluster.client.delete(f"{path}ybindings/{name}").raise_for_status()
+    lift_policy(cluster.client, name)
 
 
 @needs_assets
@@ -194,12 +190,12 @@ def test_readyz_fails_while_admission_policy_denies_lease_or_bindings(tmp_path):
         with cluster.ganger(store, "--metrics-port", "0"), port(1) as standby:
             wait_for_readiness(standby, 200, False)
             assert "cannot" not in cluster.notes()
-            with refusing(cluster, "coordination.k8s.io", "leases"):
+            with refusing(cluster, "leases"):
                 wait_for_readiness(standby, 503, False, "name")
                 wait_for_readiness(leader, 503, False, "name")
                 told = r"cannot bind \(name\): .*ValidatingAdmissionPolicy 'no-leas'"
                 wait_until(lambda: re.search(told, cluster.notes()), "the output names the policy")
-        with refusing(cluster, "", "pods/binding"):
+        with refusing(cluster, "pods/binding"):
             wait_for_readiness(leader, 200, True)
             cluster.create(pod("p", schedulerName="ganger"))
             wait_for_readiness(leader, 503, False, "binding")

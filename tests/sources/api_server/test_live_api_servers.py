@@ -98,6 +98,8 @@ def test_namespaced_role_reads_its_pods_and_reports_missing_cluster_rights(
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": "lister"}
     binding = {"metadata": {"name": "lister"}, "subjects": [reader], "roleRef": role}
     real.post(f"{roles}/rolebindings", binding)
+    pods, as_reader = "/api/v1/namespaces/default/pods", {"Authorization": "Bearer reader"}
+    wait_until(lambda: real.client.get(pods, headers=as_reader).is_success, "the role holds")
     with open_live_cluster_source(kubeconfig=_kubeconfig_with_token(real, tmp_path, "reader")) as source:
         assert {moment.seen.kind for moment in source.moments} <= {"Pod"}
     lacks = "\n".join(source.lacks)

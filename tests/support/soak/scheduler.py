@@ -15,6 +15,7 @@ import psutil
 
 from ganger.store import leases
 from ganger.testing.manifests import Manifest, node, pod, priority_class
+from support.api_servers.admission_policies import enforce_policy
 from support.real_cluster.at_rest import open_log, unsettled
 from support.real_cluster.cluster import (
     RealCluster,
@@ -323,16 +324,5 @@ def _versions(pods: dict[str, Manifest]) -> set[str]:
 
 
 def _refuse_some_bindings(cluster: RealCluster) -> None:
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods/binding"]}
-    specs = {
-        "validatingadmissionpolicies": {
-            "matchConstraints": {"resourceRules": [rule]},
-            "validations": [{"expression": f"request.dryRun || !request.name.endsWith('{_REFUSED}')"}],
-        },
-        "validatingadmissionpolicybindings": {"policyName": "soak", "validationActions": ["Deny"]},
-    }
-    for plural, spec in specs.items():
-        manifest = {"metadata": {"name": "soak"}, "spec": spec}
-        cluster.client.post(
-            f"/apis/admissionregistration.k8s.io/v1/{plural}", json=manifest
-        ).raise_for_status()
+    validation = {"expression": f"request.dryRun || !request.name.endsWith('{_REFUSED}')"}
+    enforce_policy(cluster.client, "soak", "pods/binding", validation)

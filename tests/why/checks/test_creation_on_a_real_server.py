@@ -18,6 +18,7 @@ from ganger.domain.workloads.validation.manifest_faults import manifest_faults
 from ganger.whatif.apply_manifests import validate_update
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.why.trial.editing import read_only_kind_of_manifest
+from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted
@@ -266,16 +267,7 @@ def test_predicted_cause_for_invalid_pod_template_matches_the_api_server(server,
 
 def test_admission_policy_message_is_parsed_as_policy_denied(server):
     _prepare(server, "closed")
-    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-    policy = {
-        "matchConstraints": {"resourceRules": [rule]},
-        "validations": [{"expression": "request.namespace != 'closed'"}],
-    }
-    binding = {"policyName": "p", "validationActions": ["Deny"]}
-    for plural, spec in (("policies", policy), ("policybindings", binding)):
-        path = f"/apis/admissionregistration.k8s.io/v1/validatingadmission{plural}"
-        server.post(path, {"metadata": {"name": "p"}, "spec": spec})
-    wait_until(lambda: _refusal(server, "closed", spec_of(), dryRun="All"), "the policy counts")
+    enforce_policy(server.client, "p", "pods", {"expression": "request.namespace != 'closed'"})
     assert _cause_code(_refusal(server, "closed", spec_of())) == "creation.policyDenied"
 
 
