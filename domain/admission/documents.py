@@ -282,13 +282,17 @@ def _decode_utf8(text: bytes, source: str) -> str:
         raise BadRequest(f"{source}, line {line}, column {column}: not UTF-8") from error
 
 
-def _expand_list_objects(value: Any, source: str, index: int, line: int) -> Iterator[Document]:
+def _expand_list_objects(
+    value: Any, source: str, index: int, line: int, path: str = ""
+) -> Iterator[Document]:
     if not isinstance(value, dict):
-        raise BadRequest(f"{source}, document {index}, line {line}: must be an object with fields")
+        field = f" {path.removeprefix('.')}:" if path else ""
+        raise BadRequest(f"{source}, document {index}, line {line}:{field} must be an object with fields")
     items = value.get("items")
     if str(value.get("kind", "")).endswith(_LIST_SUFFIX) and isinstance(items, list):
-        for item in items:
-            yield from _expand_list_objects(_inherit_kind_from_list(value, item), source, index, line)
+        for number, item in enumerate(items):
+            with_kind = _inherit_kind_from_list(value, item)
+            yield from _expand_list_objects(with_kind, source, index, line, f"{path}.items[{number}]")
     else:
         yield Document(value=value, source=source, index=index, line=line)
 

@@ -172,7 +172,11 @@ BILLION_LAUGHS = "\n".join(
         ("- a", "document 1, line 1: must be an object with fields"),
         ("hello", "document 1, line 1: must be an object with fields"),
         ("a: 1\n---\n[]", "document 2, line 3: must be an object with fields"),
-        ("{kind: List, items: [1]}", "document 1, line 1: must be an object with fields"),
+        ("{kind: List, items: [1]}", "document 1, line 1: items[0]: must be an object with fields"),
+        (
+            "{kind: List, items: [{}, {kind: PodList, items: ['...']}]}",
+            "document 1, line 1: items[1].items[0]: must be an object with fields",
+        ),
         ("a: &a [*a]", "document 1, line 1, column 4: it is nested too deep"),
         (b"ok: 1\na: \xff", "line 2, column 4: not UTF-8"),
     ],
