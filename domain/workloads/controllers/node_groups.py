@@ -283,7 +283,9 @@ def group_obstacle(group: NodeGroup, *equal: NodeGroup) -> ScaleUpObstacle:
     else:
         why = f"the last scale-up of {name} failed" + (f" ({group.error_code})" if group.error_code else "")
         cure = f"check the cloud's quota and capacity for {target}, or add another node group"
-    return IN_BACKOFF._replace(why=why, remedy=cure, provider_error=group.error_message)
+    return IN_BACKOFF._replace(
+        why=why, remedy=cure, pools=(short_group_name(group.name),), provider_error=group.error_message
+    )
 
 
 def _join_alternatives(obstacles: Sequence[ScaleUpObstacle]) -> ScaleUpObstacle | None:

@@ -274,9 +274,23 @@ def may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None
 
     Pass None for the pool's requirements if they are unknown.
     """
+    return any(all(_may_meet(each, of_pool) for each in term) for term in _label_terms(shape))
+
+
+def may_select_new_node_in(
+    zones: Iterable[Requirement], shape: PodShape, of_pool: Collection[Requirement]
+) -> bool:
+    """Whether a new node could meet `zones`, in a zone that the Pod and the NodePool allow too."""
+    required = list(map(resolve_label_alias, zones))
+    choices = ((*required, *of_pool, *map(resolve_label_alias, term)) for term in _label_terms(shape))
+    return any(all(_may_meet(each, choice) for each in required) for choice in choices)
+
+
+def _label_terms(shape: PodShape) -> list[tuple[Requirement, ...]]:
+    """Return the alternatives that a Pod's node selector and affinity leave to a new node."""
     terms = [()] if shape.required is None else [each.labels for each in shape.required if not each.fields]
     selector = [equals_requirement(*each) for each in shape.node_selector]
-    return any(all(_may_meet(each, of_pool) for each in (*selector, *term)) for term in terms)
+    return [(*selector, *term) for term in terms]
 
 
 def resolve_label_alias(required: Requirement) -> Requirement:

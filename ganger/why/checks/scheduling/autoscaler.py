@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
@@ -23,6 +23,7 @@ from ganger.domain.workloads.controllers.scale_up import (
     SINGLE_ZONE_REMEDY,
     autoscaler_of,
     count_pods_without_room,
+    may_add_node_beside_disks,
     nearest_obstacle,
     need_hidden_from_autoscaler,
     predict_autoscaler_help,
@@ -116,16 +117,23 @@ def is_lack_of_nodes(finding: Finding) -> bool:
     return finding.needs_change and (finding.code in _LACKS or is_of_room)
 
 
+def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
+    if not finding.needs_change:
+        return False
+    if finding.code == Code.SCHEDULING_VOLUMES:
+        users = [pod for pod in case.job.pending if pod.spec.volumes]
+        return bool(users) and all(may_add_node_beside_disks(case.state, pod) for pod in users)
+    if case.state.node_records:
+        return is_lack_of_nodes(finding)
+    # Without any node, no filter refuses a Pod, so the lack has another code.
+    if finding.code == Code.SCHEDULING_MINIMUM:
+        return _has_followers(case)
+    return finding.code in (*_LACKS, Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM)
+
+
 def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Return the findings with the autoscaler's answer, or with a prediction, before any lack of nodes."""
-    # Without any node, no filter refuses a Pod, so the lack has another code.
-    has_nodes = bool(case.state.node_records)
-    more = (
-        ()
-        if has_nodes
-        else (Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM, *[Code.SCHEDULING_MINIMUM] * _has_followers(case))
-    )
-    lacks = [one for one in findings if is_lack_of_nodes(one) or (one.needs_change and one.code in more)]
+    lacks = [each for each in findings if _may_end_with_new_nodes(case, each)]
     if not lacks or case.state.observed is None:
         return findings
     if not (who := autoscaler_of((case.original or case).state)):
@@ -156,7 +164,7 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
     return [
         *others,
         replace(answer, remedies=cures, resource=resource),
-        *(lacks if has_nodes and not absent and answer.is_blocking else ()),
+        *(lacks if case.state.node_records and not absent and answer.is_blocking else ()),
     ]
 
 
@@ -244,7 +252,8 @@ def _prediction(
     if coming is not None:
         return coming
     if who == CLUSTER_AUTOSCALER and outlook.may_come:
-        obstacle = _priority_obstacle(pods) or obstacle or _obstacle_in_status(case, lacking)
+        in_status = [_obstacle_in_status(case, each) for each in wishes]
+        obstacle = _priority_obstacle(pods) or obstacle or (in_status[0] if all(in_status) else None)
     if obstacle is not None:
         # A pool with a taint or other labels may be meant for other jobs than those on today's nodes.
         is_meant = obstacle.distance in (Distance.LIMIT, Distance.NOT_READY, Distance.OTHER)
@@ -348,7 +357,7 @@ def _no_scale_up_finding(
     obstacle = obstacle or unknown_reason_obstacle(who)
     clause: Phrase = (f"{who} {'adds no node' if said else 'cannot help'}: {obstacle.why}",)
     if obstacle.provider_error:
-        clause += (_private_error(who, obstacle.provider_error),)
+        clause += (_private_error(who, obstacle),)
     commands = (obstacle.command,) if obstacle.command else ()
     found = Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
@@ -366,13 +375,15 @@ def _no_scale_up_finding(
     return replace(found, summary=("it needs new nodes",), clauses=((obstacle.why,),), is_unmodelled=True)
 
 
-def _private_error(who: str, error: str) -> Private:
+def _private_error(who: str, obstacle: ScaleUpObstacle) -> Private:
     """Quote a provider's error for the readers who may see where it was written."""
+    error = obstacle.provider_error
     if who == KARPENTER:
         return Private(
             Ref.parse(f"Namespace/{NODE_CLAIM_EVENT_NAMESPACE}"), f"; its Event says {error!r}", ""
         )
-    return Private(Ref.parse(STATUS_SUBJECT), f"; its status says {error!r}", "")
+    group = first_few(obstacle.pools)
+    return Private(Ref.parse(STATUS_SUBJECT), f"; the status of node group {group} says {error!r}", "")
 
 
 def _nodes_coming_finding(case: Case, coming: Sequence[ScaleUpAnswer]) -> Finding:
