@@ -82,6 +82,13 @@ class AutoscalerStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     silent_since: str = ""
     is_left_over: bool = False
 
+    @property
+    def silent_since_us(self) -> int | None:
+        try:
+            return parse_rfc3339(self.silent_since)
+        except ValueError:  # it is empty, or a dump was edited
+            return None
+
 
 def autoscaler_status(state: State) -> AutoscalerStatus | None:
     """Return the status of Cluster Autoscaler; None if it does not exist, was not read, or is left over."""

@@ -252,3 +252,37 @@ def test_tenant_gets_only_the_code_of_karpenters_failed_launch():
     shown = repr(render_finding(cause, Audience.for_tenant("team-ml")))
     assert "InsufficientCapacityError" in shown
     assert "account 4711" not in shown
+
+
+def test_providers_error_names_its_group_among_alternatives(why):
+    failed = group("gpu", 0, 0, 8, "Backoff")
+    failed["scaleUp"]["backoffInfo"] = {"errorCode": "QUOTA", "errorMessage": "account 4711"}
+    answer = why([*objects_of("stockout", "ConfigMap"), status(group("off", 0, 0, 0), failed)])
+    assert "node group off is at its maximum" in answer
+    assert "the status of node group gpu says 'account 4711'" in answer
+
+
+@pytest.mark.parametrize("name", ["stockout", "from-zero"])
+@pytest.mark.parametrize(("last_write", "has_stopped"), [("13:00:00", True), ("09:00:00", False)])
+def test_stale_status_ends_an_event_unless_the_event_is_later(why, name, last_write, has_stopped):
+    stale = status()
+    stale["data"]["status"] = f"time: 2026-12-31 {last_write} +0000 UTC"
+    metadata = {"name": "newest", "creationTimestamp": "2026-12-31T13:30:00Z"}
+    newest = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
+    answer = why([*objects_of(name, "ConfigMap"), stale, newest])
+    assert ("check that Cluster Autoscaler runs" in answer) == has_stopped, answer
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", CASES)
+def test_redacted_log_keeps_the_outlook_of_each_job(tmp_path, capsys, monkeypatch, name):
+    def outlooks(file):
+        listed = ganger("why", "-A", "-f", str(file)).out
+        return sorted(re.findall(r" (stuck|waiting|unknown) +scheduling ", listed))
+
+    ganger, store = Ganger(capsys, monkeypatch), ("--store", str(tmp_path / "ganger.db"))
+    saved, redacted = tmp_path / "cluster.json", tmp_path / "redacted.jsonl"
+    saved.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects_of(name)}))
+    ganger(*store, "log", "import", str(saved))
+    ganger(*store, "log", "export", "--redact", str(redacted))
+    assert outlooks(redacted) == outlooks(saved) != []

@@ -4,6 +4,7 @@ It repeats an Event at most every five minutes, and writes none while the Pod's 
 """
 
 from collections.abc import Sequence
+from typing import Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.pod_shape import PodShape
@@ -14,7 +15,7 @@ from ganger.domain.workloads.controllers.node_groups import (
     node_groups_for,
     skip_reason,
 )
-from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup
+from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
     FAILURE,
     REFUSAL,
@@ -27,9 +28,14 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready
 
+_LAST_LOOP_US: Final = 60 * SECOND
+"""How much later than its last status the autoscaler's last loop may have written an Event."""
+
 
 def current_answer(case: Case, shape: PodShape, answer: ScaleUpAnswer) -> ScaleUpAnswer | None:
     """Return what now holds in place of the answer to a Pod; None if it is over and nothing has followed."""
+    if _has_fallen_silent_after(case, answer.said):
+        return None
     groups = node_groups_for(case.state, shape)
     if answer.coming:
         return _current_scale_up(case, groups, answer)
@@ -40,6 +46,14 @@ def current_answer(case: Case, shape: PodShape, answer: ScaleUpAnswer) -> ScaleU
     if groups.all:
         return _current_refusal(groups, answer)
     return None if _has_grown_since(case, shape, answer.said.last) else answer
+
+
+def _has_fallen_silent_after(case: Case, said: Quoted) -> bool:
+    """Whether the status is stale. A later Event shows an autoscaler that runs, but writes no status."""
+    status = autoscaler_status(case.state)
+    if status is None or (last_write := status.silent_since_us) is None:
+        return False
+    return said.last <= last_write + _LAST_LOOP_US
 
 
 def _current_scale_up(case: Case, groups: NodeGroups, answer: ScaleUpAnswer) -> ScaleUpAnswer | None:
