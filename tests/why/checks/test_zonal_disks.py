@@ -1,6 +1,7 @@
 """An autoscaler may add a node in the zone of a Pod's disks."""
 
 import json
+import re
 
 import pytest
 
@@ -26,9 +27,11 @@ def node_pool(zones):
 @pytest.fixture
 def whatif(tmp_path, capsys, monkeypatch):
     def run(autoscaler, places, **fields):
-        """Ask about a Pod with a disk in each of `places`. The only free node is in zone a."""
+        """Ask about a Pod with a disk in each of `places`. The only usable node is in zone a."""
         objects = [each for each in objects_of("first-seconds") if each["kind"] == "Namespace"]
         objects += [host("a1"), host("d1"), user("busy", cpu="8", node="d1"), *filter(None, [autoscaler])]
+        objects += [host("e1"), user("holder", "e", cpu="8", node="e1")]
+        objects += [host("f1", unschedulable=True), host("g1", taints=[{"key": "k", "effect": "NoSchedule"}])]
         for place in places:
             volume, claim = disk(place, at=place)
             bound = {"pv.kubernetes.io/bind-completed": "yes"}
@@ -55,13 +58,16 @@ def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, a
         pytest.param(None, ["b"], {}, id="no autoscaler"),
         pytest.param(node_pool("ac"), ["b"], {}, id="no pool in that zone"),
         pytest.param(status_of("stockout"), ["b"], {}, id="no group can grow"),
+        pytest.param(STATUS, ["e"], {}, id="another Pod holds the disk"),
+        pytest.param(STATUS, ["f"], {}, id="cordon"),
+        pytest.param(STATUS, ["g"], {}, id="taint"),
         pytest.param(STATUS, ["b1"], {}, id="local disk"),
         pytest.param(STATUS, ["b", "c"], {}, id="disks in two zones"),
         pytest.param(STATUS, ["b"], {"nodeSelector": {ZONE: "a"}}, id="selector for another zone"),
     ],
 )
-def test_disk_stays_the_cause_if_no_new_node_can_reach_it(whatif, autoscaler, places, fields):
+def test_disk_stays_the_cause_unless_a_new_node_is_the_cure(whatif, autoscaler, places, fields):
     result = whatif(autoscaler, places, **fields)
     assert result.code == 1
-    assert "its disk" in result.unwrapped
+    assert re.search("Because +(no node reaches all its volumes: )?its disk", result.unwrapped)
     assert "may add nodes" not in result.unwrapped

@@ -12,6 +12,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -121,14 +122,25 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
     if not finding.needs_change:
         return False
     if finding.code == Code.SCHEDULING_VOLUMES:
-        users = [pod for pod in case.job.pending if pod.spec.volumes]
-        return bool(users) and all(may_add_node_beside_disks(case.state, pod) for pod in users)
+        return _lacks_only_room_beside_disks(case, finding)
     if case.state.node_records:
         return is_lack_of_nodes(finding)
     # Without any node, no filter refuses a Pod, so the lack has another code.
     if finding.code == Code.SCHEDULING_MINIMUM:
         return _has_followers(case)
     return finding.code in (*_LACKS, Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM)
+
+
+def _lacks_only_room_beside_disks(case: Case, finding: Finding) -> bool:
+    """Whether a node in the disks' zone is the cure. A cause that names a node or a Pod has another."""
+    from ganger.why.checks.scheduling.shared_disks import may_share_one_node_disk
+
+    kinds = {each.kind for each in finding.objects}
+    users = [pod for pod in case.job.pending if pod.spec.volumes]
+    if not users or kinds != {PERSISTENT_VOLUME.name, PERSISTENT_VOLUME_CLAIM.name}:
+        return False
+    may_get_nodes = all(may_add_node_beside_disks(case.state, pod) for pod in users)
+    return may_get_nodes and not may_share_one_node_disk(case, users)
 
 
 def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
@@ -146,7 +158,10 @@ def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence
         return findings  # its Pods are meant for nodes that no autoscaler manages
     if answer is None or answer.code == Code.SCHEDULING_NODE_COMING:
         answer = _prediction(case, who, pods, lacks, answer)
-    if answer is None:
+    if answer is not None and answer.code == Code.SCHEDULING_NO_SCALE_UP:
+        # The disk stays the cause, since the refusal may be about a group in another zone.
+        lacks = [each for each in lacks if each.code != Code.SCHEDULING_VOLUMES]
+    if answer is None or not lacks:
         return findings
     others = [each for each in findings if each not in lacks and each.code not in _ANSWERS]
     absent = {each.resource for each in lacks if each.code == Code.SCHEDULING_RESOURCE_ABSENT}

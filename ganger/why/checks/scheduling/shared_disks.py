@@ -135,6 +135,13 @@ def is_shared_within_job(case: Case, claim_key: str) -> bool:
     return claim_key in _users_of_shared_claims([*whole.job.bound, *unplaced])
 
 
+def may_share_one_node_disk(case: Case, pods: Sequence[Pod]) -> bool:
+    """Whether these unbound Pods share a disk, with each other or a bound Pod, that may allow one node."""
+    keys = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
+    shared = [*_users_of_shared_claims(pods), *filter(case.state.claims.cluster.users.get, keys)]
+    return any(_is_one_node_disk(case, key) is not False for key in shared)
+
+
 def _bound_users_of_shared_claims(case: Case) -> dict[str, list[Pod]]:
     return _users_of_shared_claims(case.job.bound)
 
