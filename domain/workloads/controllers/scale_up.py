@@ -142,7 +142,7 @@ def predict_autoscaler_help(
 
 def may_add_node_beside_disks(state: State, pod: Pod) -> bool:
     """Whether the Pod's volumes only tie it to a zone, in which an autoscaler may add a node."""
-    if not (places := _zones_of_disks(state, pod)) or not (autoscaler := autoscaler_of(state)):
+    if not (autoscaler := autoscaler_of(state)) or not (places := _zones_of_disks(state, pod)):
         return False
     shape = pod.spec.shape
     pools = read_node_pools(state) if autoscaler == KARPENTER and is_kind_read(state, NODE_POOL) else None

@@ -145,8 +145,10 @@ def _lacks_only_room_beside_disks(case: Case, finding: Finding) -> bool:
 
 def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Return the findings with the autoscaler's answer, or with a prediction, before any lack of nodes."""
+    if case.state.observed is None:
+        return findings
     lacks = [each for each in findings if _may_end_with_new_nodes(case, each)]
-    if not lacks or case.state.observed is None:
+    if not lacks:
         return findings
     if not (who := autoscaler_of((case.original or case).state)):
         return [_with_zone_cures(case, each) if each is lacks[0] else each for each in findings]
