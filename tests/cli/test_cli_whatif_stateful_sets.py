@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ganger.domain.kube.wording import plural
-from ganger.testing.manifests import node
+from ganger.testing.manifests import node, pod
 from support.api_servers.admission_policies import enforce_policy
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects.submitted_jobs import claim_of, deployment, thing
@@ -47,6 +47,7 @@ def real(tmp_path_factory):
             add_bound_claim(cluster, f"data-{name}", host)
         with cluster.kube_scheduler():
             enforce_policy(cluster.client, "pods", "pods", *({"expression": rule} for rule in RULES))
+            assert "denied" in cluster.client.post(f"{CORE}/pods?dryRun=All", json=pod("a")).text
             yield cluster
 
 

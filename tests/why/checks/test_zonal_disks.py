@@ -26,20 +26,24 @@ def node_pool(zones):
 
 @pytest.fixture
 def whatif(tmp_path, capsys, monkeypatch):
-    def run(autoscaler, places, **fields):
-        """Ask about a Pod with a disk in each of `places`. The only usable node is in zone a."""
+    def run(autoscaler, places, mode="ReadWriteOnce", members=1, **fields):
+        """Ask about a Pod or Job with a disk in each of `places`. The only usable node is in zone a."""
         objects = [each for each in objects_of("first-seconds") if each["kind"] == "Namespace"]
         objects += [host("a1"), host("d1"), user("busy", cpu="8", node="d1"), *filter(None, [autoscaler])]
         objects += [host("e1"), user("holder", "e", cpu="8", node="e1")]
         objects += [host("f1", unschedulable=True), host("g1", taints=[{"key": "k", "effect": "NoSchedule"}])]
         for place in places:
-            volume, claim = disk(place, at=place)
+            volume, claim = disk(place, at=place, accessModes=[mode])
             bound = {"pv.kubernetes.io/bind-completed": "yes"}
             objects += [volume, with_metadata(claim, namespace="default", annotations=bound)]
         file = tmp_path / "cluster.json"
         file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
         words = ("whatif", "--from", str(file), "-f", "-", "--require-start")
-        return Ganger(capsys, monkeypatch)(*words, stdin=json.dumps(user("new", *places, cpu="1", **fields)))
+        new = user("new", *places, cpu="1", **fields)
+        if members > 1:
+            spec = {"parallelism": members, "template": {"spec": new["spec"] | {"restartPolicy": "Never"}}}
+            new |= {"apiVersion": "batch/v1", "kind": "Job", "spec": spec}
+        return Ganger(capsys, monkeypatch)(*words, stdin=json.dumps(new))
 
     return run
 
@@ -59,6 +63,8 @@ def test_whatif_cannot_tell_if_a_node_may_come_in_the_zone_of_the_disk(whatif, a
         pytest.param(node_pool("ac"), ["b"], {}, id="no pool in that zone"),
         pytest.param(status_of("stockout"), ["b"], {}, id="no group can grow"),
         pytest.param(STATUS, ["e"], {}, id="another Pod holds the disk"),
+        pytest.param(STATUS, ["b"], {"members": 2}, id="members share the disk"),
+        pytest.param(STATUS, ["b"], {"mode": "ReadWriteOncePod"}, id="ReadWriteOncePod"),
         pytest.param(STATUS, ["f"], {}, id="cordon"),
         pytest.param(STATUS, ["g"], {}, id="taint"),
         pytest.param(STATUS, ["b1"], {}, id="local disk"),
