@@ -38,6 +38,17 @@ def first_few(names: Iterable[str]) -> str:
     return f"{shown} and {len(every) - _SHOWN} more" if len(every) > _SHOWN else shown
 
 
+def nearest_name(name: str, names: Iterable[str]) -> str | None:
+    """Return the name of which `name` is most likely a misspelling or a part; None if no name is near."""
+    from difflib import get_close_matches  # only errors need it
+
+    typed = name.lower()
+    candidates = sorted(names)
+    similar = get_close_matches(typed, candidates, 1)
+    longer = [each for each in candidates if typed in each]
+    return min(similar or longer, key=len, default=None)
+
+
 def guessed_gpu_shares_note(resources: Iterable[str]) -> str:
     """Return a warning that the GPU counts for these resources are guesses; empty if there are none."""
     if not (names := first_few(sorted(set(resources)))):

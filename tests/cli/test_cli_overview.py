@@ -25,7 +25,9 @@ def test_why_without_a_name_lists_jobs_that_have_not_started(ganger, memory_clus
         alone = json.loads(ganger("why", asked, "-o", "json", "--level", "0").out)
         assert all(item[each] == alone[each] for each in ("findings", "object", "outlook"))
     assert ganger("why", "-A").out.startswith("3 jobs have not started\n")
-    assert ganger.out("why", "-n", "team-a").startswith("No job in namespace team-a waits to start.")
+    empty = ganger("why", "-n", "team-a")
+    assert empty.out.startswith("No job in namespace team-a waits to start.")
+    assert (empty.code, empty.err) == (0, "found in namespace default: use -n or -A\n")
     assert ganger.out("why", "-A", "--at", "2") == "No job waits to start.\n"
     assert "either a name or -A" in ganger.error("why", "-A", "big")
 
@@ -80,4 +82,8 @@ def test_queue_filters_by_namespace_unless_all_are_requested(ganger, memory_clus
     whole = ganger.out("queue")
     assert "PodGroup/default/big" in ganger.out("queue", "-n", "default")
     assert ganger.out("queue", "-A", "-n", "team-a") == whole
-    assert ganger("queue", "-n", "team-a") == (0, "", "Nothing waits in namespace team-a.\n")
+    assert ganger("queue", "-n", "team-a") == (
+        0,
+        "",
+        "Nothing waits in namespace team-a.\nfound in namespace default: use -n or -A\n",
+    )

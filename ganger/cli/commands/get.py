@@ -9,11 +9,11 @@ from ganger.cli import options
 from ganger.cli.console import align_columns, current_screen, escape_to_one_line, print_note, wants_colour
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, kind_or_event_named
-from ganger.history.lookup.find import found_in_namespaces_text
 from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
@@ -158,7 +158,7 @@ def _print_no_resources_found(
         print_note("No resources found")
         return
     print_note(f"No resources found in {namespace} namespace.")
-    elsewhere = [shown for kind in kinds for shown in _select_objects(objects, kind, None, "", selector)]
-    if elsewhere:
-        namespaces = sorted({shown["metadata"]["namespace"] for shown in elsewhere})
-        print_note(f"{found_in_namespaces_text(namespaces)}: use -n or -A")
+    elsewhere = (shown for kind in kinds for shown in _select_objects(objects, kind, None, "", selector))
+    print_namespace_hints(
+        objects.source, namespace, lambda: (each["metadata"]["namespace"] for each in elsewhere)
+    )

@@ -8,8 +8,9 @@ from msgspec.structs import replace
 
 from ganger.cli import options
 from ganger.cli.console import print_json, print_note, staleness_notes
-from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.backends import open_question_backend
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
@@ -55,12 +56,20 @@ def command(
     For the first 100 entries, `-o wide` adds the jobs that occupy suitable nodes, and the younger jobs that
     started first without a higher priority.
     """
-    listing = _read_queue_listing(settings, server=server, at=at, wide=output == "wide")
     only = namespace if options.is_option_given("namespace") and not all_namespaces else None
-    if only is not None:
-        listing = replace(
-            listing, waiters=tuple(each for each in listing.waiters if each.entity.split("/")[1] == only)
-        )
+    with open_question_backend(settings, server) as questions:
+        whole = questions.queue(at=at, wide=output == "wide")
+        waiters = tuple(each for each in whole.waiters if only in (None, _namespace_of(each)))
+        _print_queue(replace(whole, waiters=waiters), only, output)
+        if only is not None and not waiters and output != "json":
+            print_namespace_hints(questions.source, only, lambda: map(_namespace_of, whole.waiters))
+
+
+def _namespace_of(waiter: QueuedEntity) -> str:
+    return waiter.entity.split("/")[1]
+
+
+def _print_queue(listing: QueueListing, only: str | None, output: str | None) -> None:
     for sentence in staleness_notes(listing.not_watched):
         print_note(sentence)
     if output == "json":
@@ -77,23 +86,6 @@ def command(
             print_table(HEADERS, rows, align="<<<<<<<<~", spare=_DROPPABLE_COLUMNS[:4])
     else:
         print_note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
-
-
-def _read_queue_listing(
-    settings: Settings, *, server: str | None, at: str | None, wide: bool
-) -> QueueListing:
-    if server is not None:
-        from ganger.cli.source.client import Client
-
-        return Client(server, settings.cluster).queue(at=at, wide=wide)
-    from ganger.cli.source.backends import open_for_reading
-    from ganger.why.waiting.queue import queue_listing_of
-
-    with open_for_reading(settings) as cluster:
-        moment = parse_moment_option(cluster, at)
-        if moment is None:
-            return queue_listing_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
-        return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
 
 def _abbreviate_name_list(names: tuple[str, ...] | UnsetType) -> str:

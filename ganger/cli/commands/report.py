@@ -14,10 +14,11 @@ from ganger.cli.moments import WindowEdgeParam
 from ganger.cli.open_cluster import may_write_caches
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import open_question_backend
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import PeriodQuery
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.errors import GangerError
-from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_error_message
+from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, grouping_error_message
 
 
 class CommandSuggestingPlan(click.Command):
@@ -69,6 +70,7 @@ class _GroupingChoice(click.Choice[str]):
     help="Group the jobs into rows by this property.",
 )
 @click.option("-n", "--namespace", type=options.NamespaceParam(), help="Only this namespace. Default: all.")
+@click.option("-A", "--all-namespaces", is_flag=True, help="Print all namespaces. This is the default.")
 @options.output_option("json", "csv")
 @options.server_option
 @options.cluster_source_options("-f")
@@ -79,6 +81,7 @@ def command(
     until: str | None,
     by: GroupBy,
     namespace: str | None,
+    all_namespaces: bool,
     output: str | None,
     server: str | None,
 ) -> None:
@@ -92,11 +95,25 @@ def command(
     If jobs were preempted, evicted or restarted, STOPS says how often, and AFTER STOPS how long they then
     waited to run again, in all.
     """
-    only = namespace if options.is_option_given("namespace") else None  # not that of the kubeconfig's context
+    # The namespace of the kubeconfig's context does not count.
+    only = namespace if options.is_option_given("namespace") and not all_namespaces else None
+    period = PeriodQuery(since, until)
     with open_question_backend(
         settings, server, writable=server is None and may_write_caches(settings)
     ) as questions:
-        report = questions.report(PeriodQuery(since, until), by=by, namespace=only)
+        report = questions.report(period, by=by, namespace=only)
+        _print_report(report, by, output)
+        if only is not None and not (report.total.jobs or report.total.gpu_hours) and output != "json":
+            print_namespace_hints(
+                questions.source,
+                only,
+                lambda: (
+                    each.name for each in questions.report(period, by="namespace", namespace=None).groups
+                ),
+            )
+
+
+def _print_report(report: Report, by: GroupBy, output: str | None) -> None:
     if output == "json":
         print_json(report)
         return

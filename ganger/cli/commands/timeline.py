@@ -11,6 +11,7 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
+from ganger.cli.source.namespace_hints import explaining_unknown_namespace
 from ganger.cli.targets import parse_target
 from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline
 
@@ -104,7 +105,9 @@ def _read_timeline(
         if words:
             target = parse_target(words, namespace)
             about = f"{target.kind.name}/{target.key}"
-        return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
+        client = Client(server, settings.cluster)
+        with explaining_unknown_namespace(client):
+            return client.timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.backends import open_for_reading
     from ganger.history.timeline import build_timeline

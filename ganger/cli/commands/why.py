@@ -3,6 +3,7 @@
 import math
 import sys
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 import click
 
@@ -11,8 +12,12 @@ from ganger.cli.console import current_screen, print_json_or_yaml, print_note, p
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.flags import DurationParam
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import NameQuery, scope_cluster_read_to_target, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
+
+if TYPE_CHECKING:
+    from ganger.why.waiting.overview_items import UnstartedJobs
 
 
 def _validate_level_option(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -133,10 +138,17 @@ def _print_unstarted_jobs(
     settings: Settings, namespace: str | None, *, at: str | None, server: str | None, output: str | None
 ) -> int:
     """Print the jobs that have not started, in `namespace` or in all; return the exit code."""
-    from ganger.cli.text.overview import render_unstarted_jobs
-
     with open_question_backend(settings, server) as questions:
         jobs = questions.overview(namespace, at=at)
+        _print_overview(settings, jobs, output)
+        if namespace is not None and not jobs.items and output is None:
+            print_namespace_hints(questions.source, namespace, lambda: questions.waiting_namespaces(at=at))
+    return 1 if jobs.items or not jobs.has_read_pods else 0
+
+
+def _print_overview(settings: Settings, jobs: "UnstartedJobs", output: str | None) -> None:
+    from ganger.cli.text.overview import render_unstarted_jobs
+
     for sentence in staleness_notes(jobs.not_watched):
         print_note(sentence)
     has_noted_rights = jobs.is_restricted and settings.observed is not None
@@ -146,7 +158,6 @@ def _print_unstarted_jobs(
         print_json_or_yaml(jobs, output)
     else:
         print_text(render_unstarted_jobs(jobs, current_screen()))
-    return 1 if jobs.items or not jobs.has_read_pods else 0
 
 
 def _complete_job_name_on_server(

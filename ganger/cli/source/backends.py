@@ -1,11 +1,12 @@
 """Choosing what commands read and ask: the store, a saved or running cluster, or a server."""
 
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
 from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings
+from ganger.cli.source.namespace_hints import explaining_unknown_namespace
 
 if TYPE_CHECKING:
     from ganger.cli.source.local import LocalObjectReader
@@ -29,7 +30,9 @@ def open_object_backend(
     if server is not None:
         from ganger.cli.source.remote import RemoteObjectReader
 
-        yield RemoteObjectReader(server, settings.cluster, at)
+        objects = RemoteObjectReader(server, settings.cluster, at)
+        with explaining_unknown_namespace(objects.source):
+            yield objects
         return
     from ganger.cli.source.local import LocalObjectReader
 
@@ -45,7 +48,9 @@ def open_question_backend(
     if server is not None:
         from ganger.cli.source.remote_questions import RemoteQuestions
 
-        yield RemoteQuestions(server, settings.cluster)
+        questions = RemoteQuestions(server, settings.cluster)
+        with explaining_unknown_namespace(questions.source):
+            yield questions
         return
     from ganger.cli.source.local_questions import LocalQuestions
 
@@ -53,7 +58,8 @@ def open_question_backend(
         yield LocalQuestions(cluster)
 
 
-def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractContextManager["Cluster"]:
+@contextmanager
+def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator["Cluster"]:
     """Open the cluster given by `-f` or `--context`, else the stored one, read-only unless `writable`.
 
     Raises StoreMissing, and CannotDo if the stored cluster has no events.
@@ -61,7 +67,10 @@ def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractC
     if settings.observed is not None:
         from ganger.cli.observing import open_saved_or_running_cluster
 
-        return open_saved_or_running_cluster(settings.observed, settings.declarations)
-    from ganger.cli.open_cluster import open_stored_cluster
+        opened = open_saved_or_running_cluster(settings.observed, settings.declarations)
+    else:
+        from ganger.cli.open_cluster import open_stored_cluster
 
-    return open_stored_cluster(settings, writable=writable)
+        opened = open_stored_cluster(settings, writable=writable)
+    with opened as cluster, explaining_unknown_namespace(cluster):
+        yield cluster

@@ -20,7 +20,7 @@ from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import NAMESPACE, Kind
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
@@ -209,6 +209,10 @@ class Client:
             "GET", f"{_API_PREFIX}/export", query, None, "application/x-ndjson"
         ) as response:
             yield stream_body(response)
+
+    def namespace_names(self) -> list[str]:
+        listed = self.read(kube_api_path(NAMESPACE, ""), ObjectListResponse)
+        return [each["metadata"]["name"] for each in listed.items]
 
     def last_position(self) -> int:
         return self.read(f"{_API_PREFIX}/log/head", _LogHeadResponse).position

@@ -26,6 +26,10 @@ class LocalObjectReader:
         self._until = None if moment is None else moment.now
         self._now = cluster.clock.now() if moment is None else moment.now
 
+    @property
+    def source(self) -> Cluster:
+        return self._cluster
+
     def get_object(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """Return the API object. Raises NotFound."""
         if kind is EVENT:

@@ -15,6 +15,7 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import WhatIfOptions
+    from ganger.domain.describing.queue_listing import QueueListing
     from ganger.history.excerpt import Excerpt
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
@@ -27,6 +28,8 @@ if TYPE_CHECKING:
     from ganger.why.story.items import StoryPage
     from ganger.why.waiting.overview_items import UnstartedJobs
 
+_HINT_SEARCH_S = 2.0
+
 
 class LocalQuestions:
     """Answers questions from a cluster in this process. Raises NotFound, Expired and usage errors.
@@ -36,6 +39,10 @@ class LocalQuestions:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
+
+    @property
+    def source(self) -> Cluster:
+        return self.cluster
 
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
@@ -81,6 +88,23 @@ class LocalQuestions:
         from ganger.why.waiting.overview import unstarted_jobs_overview
 
         return unstarted_jobs_overview(self.cluster, parse_moment_option(self.cluster, at), namespace)
+
+    def waiting_namespaces(self, *, at: str | None) -> list[str]:
+        """Return the namespaces of the jobs that have not started, as far as a short search finds them."""
+        from ganger.why.waiting.overview import unstarted_jobs_overview
+
+        moment = parse_moment_option(self.cluster, at)
+        jobs = unstarted_jobs_overview(self.cluster, moment, None, within_s=_HINT_SEARCH_S)
+        return [each.job.namespace for each in jobs.items]
+
+    def queue(self, *, at: str | None, wide: bool) -> "QueueListing":
+        from ganger.why.waiting.queue import queue_listing_of
+
+        cluster = self.cluster
+        moment = parse_moment_option(cluster, at)
+        if moment is None:
+            return queue_listing_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
+        return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """Return the tree of quota queues, or only the part related to `queue`."""

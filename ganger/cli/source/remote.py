@@ -29,6 +29,10 @@ class RemoteObjectReader:
         self._client = Client(url, cluster)
         self._at = at
 
+    @property
+    def source(self) -> Client:
+        return self._client
+
     def get_object(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """The object of this name. Raises FromServer."""
         return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)

@@ -26,7 +26,12 @@ class RemoteQuestions:
     def __init__(self, url: str, cluster: str) -> None:
         self._client = Client(url, cluster)
         self.overview = self._client.overview
+        self.queue = self._client.queue
         self.quota = self._client.quota
+
+    @property
+    def source(self) -> Client:
+        return self._client
 
     def why(
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
@@ -35,6 +40,9 @@ class RemoteQuestions:
             *_parse_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
         )
         return explanation, split_name_if_job_kind(target.words) is not None and explanation.job is not None
+
+    def waiting_namespaces(self, *, at: str | None) -> list[str]:
+        return [each.job.namespace for each in self.overview(None, at=at).items]
 
     def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})

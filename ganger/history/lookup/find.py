@@ -8,7 +8,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import by_count
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.state import State
 from ganger.history.history import object_history
 from ganger.store.log import EventLog
@@ -66,7 +66,7 @@ def with_date_of_cut(log: EventLog, error: NotFound) -> NotFound:
 
 
 def found_in_namespaces_text(namespaces: Sequence[str]) -> str:
-    return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {', '.join(namespaces[:3])}"
+    return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {first_few(namespaces)}"
 
 
 def gangs_of_workload(cluster: Cluster, state: State, key: str) -> list[str]:
