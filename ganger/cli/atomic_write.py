@@ -1,15 +1,25 @@
-"""Writing files as a whole or not at all."""
+"""Writing files as a whole or not at all, and never over an input or a store."""
 
 import errno
 import fcntl
+import filecmp
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from itertools import count
 from pathlib import Path
+from typing import Final
+
+import click
 
 from ganger.cli.errors import CannotDo
+from ganger.cli.options import STDIO_PATH
+from ganger.cli.settings import Settings
 from ganger.store.disks import NO_SPACE_ERRNOS, is_disk_full
 from ganger.store.location import is_sqlite_file
+
+_SQLITE_COMPANIONS: Final = ("-wal", "-shm", "-journal")
+"""The endings of the files that SQLite keeps beside a database. They can have its newest events."""
 
 
 @contextmanager
@@ -17,8 +27,8 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
     """Yield a temporary path to write to; on success it is synced to disk and replaces `file`.
 
     If `private` is set, only the owner can read the file. For a symlink, its target is replaced. A device or
-    pipe is written directly. Raises CannotDo if `file` is a folder, a database, or being written by another
-    process, and OSError with the file's name.
+    pipe is written directly. Raises CannotDo if `file` is a folder, is being written by another process, or
+    fails `protect_inputs_and_stores`. Raises OSError with the file's name.
     """
     if file.is_dir():
         raise CannotDo(f"{file} is a folder: give the name of a file")
@@ -30,10 +40,9 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
                 error.filename = str(file)
             raise
         return
-    if is_sqlite_file(file):  # a wrong argument must not destroy a store
-        raise CannotDo(f"{file} is a database: give another file name")
-    target = file.resolve()
-    part = target.with_name(f".part-{file.name}")  # the ending of the given name decides on compression
+    protect_inputs_and_stores(file)
+    target = _real_path(file)
+    part = _part_file_of(file)
     try:
         descriptor = _open_with_exclusive_lock(part)
         try:
@@ -58,6 +67,83 @@ def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
             error.filename = str(file)
         raise
     _fsync_folder(target.parent)
+
+
+def protect_inputs_and_stores(file: Path, inputs: Iterable[Path] = (), *, content: str = "output") -> None:
+    """Raise CannotDo if writing `file` would destroy a store, or a file that the running command reads.
+
+    The files of the shared options are known here. A command that reads other files or folders gives them as
+    `inputs`, before it begins its work.
+    """
+    if file.exists() and not file.is_file():
+        return
+    sources = [*inputs, *_files_of_shared_options()]
+    for written in (file, _part_file_of(file)):
+        if _is_file_of_database(written):
+            raise CannotDo(f"{written} is a database: give another file name")
+        if any(_is_read_from(source, written) for source in sources):
+            raise CannotDo(f"{written} is the file that is read: write the {content} to another file")
+
+
+def keep_old_file(file: Path) -> Path:
+    """Give a file that is about to be replaced the name `NAME~`, and return that path.
+
+    If that name is taken by other content, the file gets `NAME.~2~`, `NAME.~3~` and so on.
+    """
+    old = _real_path(file) if file.is_symlink() else file
+    kept = old.with_name(f"{old.name}~")
+    numbers = count(2)
+    while os.path.lexists(kept):
+        if not kept.is_symlink() and filecmp.cmp(old, kept, shallow=False):
+            return kept
+        kept = old.with_name(f"{old.name}.~{next(numbers)}~")
+    try:
+        kept.hardlink_to(old)  # so `file` exists at all times
+    except OSError as error:
+        if error.errno not in (errno.EPERM, errno.ENOTSUP, errno.ENOSYS):
+            raise
+        old.rename(kept)  # the file system has no hard links
+    return kept
+
+
+def _files_of_shared_options() -> Iterator[Path]:
+    context = click.get_current_context(silent=True)
+    settings = None if context is None else context.find_object(Settings)
+    if context is None or settings is None:
+        return
+    yield from map(Path, settings.kind_files)
+    yield from (Path(settings.store),) if settings.observed is None else settings.observed.files
+    if "kubeconfig" in context.params:
+        from ganger.sources.api_server.kubeconfig import kubeconfig_files
+
+        yield from kubeconfig_files(context.params["kubeconfig"], os.environ)
+
+
+def _is_file_of_database(file: Path) -> bool:
+    name = str(_real_path(file))
+    return any(is_sqlite_file(Path(name.removesuffix(ending))) for ending in ("", *_SQLITE_COMPANIONS))
+
+
+def _is_read_from(source: Path, file: Path) -> bool:
+    """Return whether `file` is `source` under any name, or is in that folder. ganger reads no chart."""
+    if source == STDIO_PATH:
+        return file.exists() and os.path.samestat(os.fstat(0), file.stat())
+    if not (file.exists() and os.access(source, os.F_OK)):
+        return _real_path(source) == _real_path(file)
+    if source.is_dir():
+        return any(
+            each.suffix != ".svg" and each.is_file() and each.samefile(file) for each in source.rglob("*")
+        )
+    return source.samefile(file)
+
+
+def _part_file_of(file: Path) -> Path:
+    """Return the temporary name of `file`. It keeps the given name's ending, which decides on compression."""
+    return _real_path(file).with_name(f".part-{file.name}")
+
+
+def _real_path(file: Path) -> Path:
+    return Path(os.path.realpath(file))  # `resolve` raises RuntimeError for a loop of links
 
 
 def _open_with_exclusive_lock(part: Path) -> int:

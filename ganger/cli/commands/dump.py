@@ -50,7 +50,7 @@ def command(
     command line, and no ConfigMap but the status of Cluster Autoscaler. It does have names, labels, images,
     conditions and messages, so read it before you share it.
     """
-    from ganger.cli.atomic_write import write_atomically
+    from ganger.cli.atomic_write import protect_inputs_and_stores, write_atomically
     from ganger.cli.console import format_kind_counts
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.sources.api_server.opening import open_live_cluster_source
@@ -58,6 +58,8 @@ def command(
     from ganger.sources.reading.observation_source import ReadTally
     from ganger.store.files.compression import open_archive
 
+    if output is not None and output != options.STDIO_PATH:
+        protect_inputs_and_stores(output)
     tally = ReadTally(declarations=settings.declarations or ())
     with open_live_cluster_source(
         context,

@@ -1,19 +1,24 @@
 """`ganger log`."""
 
-import shlex
-import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli import options
 from ganger.cli.archives import import_exported_log, require_empty_cluster_log, rereadable_path
-from ganger.cli.atomic_write import write_atomically
+from ganger.cli.atomic_write import protect_inputs_and_stores
 from ganger.cli.console import escape_to_one_line, print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
+from ganger.cli.export_file import (
+    hash_in_log,
+    open_export_file,
+    protect_log_of_other_history,
+    read_header_if_log,
+)
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.open_cluster import create_cluster_atomically
 from ganger.cli.options import STDIO_PATH, server_option
@@ -27,7 +32,6 @@ from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
     from ganger.cli.redaction_key import Codebook
-    from ganger.store.files.archive import ArchiveHeader
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
@@ -131,9 +135,11 @@ def export(
     The ending .zst compresses FILE. A MOMENT is a position (120), a time or an age (2h). An export with
     --since begins with the state of the cluster at that time. KEYFILE tells which pseudonym stands for which
     name: keep it secret. With --server, you must be allowed to read all namespaces.
+
+    An existing FILE is kept as FILE~, unless it is an earlier export of this log.
     """
-    if file and file != STDIO_PATH and file.resolve() == (settings.file or Path(settings.store)).resolve():
-        raise CannotDo(f"{file} is the file that is read: write the export to another file")
+    if file is not None and file != STDIO_PATH:
+        protect_inputs_and_stores(file, [redact_key] if redact_key else [], content="export")
     codebook = None if not redact and redact_key is None else _load_codebook(redact_key)
     with signals_as_interrupt():
         if server is not None:
@@ -260,7 +266,7 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
     with (
         open_log(settings) as live,
         live.consistent_view() as log,
-        _open_export_output(file) as out,
+        open_export_file(file, partial(hash_in_log, log)) as out,
         progress_bar("exporting") as bar,
     ):
         verify_log_start(log)
@@ -296,8 +302,8 @@ def _export_range(
     from ganger.store.files.archive import export_log
 
     if codebook is not None:
-        _protect_log_of_other_history(file, cluster)
-    with _open_export_output(file) as out, progress_bar("exporting") as bar:
+        protect_log_of_other_history(file, cluster.log)
+    with open_export_file(file, partial(hash_in_log, cluster.log)) as out, progress_bar("exporting") as bar:
 
         def show_progress(done: int) -> None:
             bar(done, cluster.state.position)
@@ -321,37 +327,6 @@ def _export_range(
         return head
 
 
-def _protect_log_of_other_history(file: Path | None, cluster: "Cluster") -> None:
-    """Raise CannotDo if the output `file` is the log of another history, and so was likely meant as input."""
-    header = _read_unredacted_header(file)
-    if header is None:
-        return
-    start = cluster.log.head_before_start()
-    if header.last_position < start.position and header.stream == cluster.log.stream:
-        warn(f"replacing {file}, an unredacted log that ends before this log begins")  # no hash to compare
-        return
-    own = start if header.last_position == start.position else cluster.log.get(header.last_position)
-    if own is None or own.hash.hex() != header.head_hash:
-        raise CannotDo(
-            f"{file} is the log of another history, and would be overwritten. To redact it, run `ganger log"
-            f" export --redact -f {shlex.quote(str(file))} NEW_FILE`. To replace it, delete it first"
-        )
-
-
-def _read_unredacted_header(file: Path | None) -> "ArchiveHeader | None":
-    """Return the header of `file` if it is an exported log with real names."""
-    from ganger.store.files.archive import parse_header
-    from ganger.store.files.compression import first_line_of
-
-    if file is None or file == STDIO_PATH or not file.is_file():
-        return None
-    try:
-        header = parse_header(first_line_of(file))
-    except BadArchive:
-        return None
-    return None if header.redacted else header
-
-
 def _export_from_server(
     url: str, name: str, file: Path | None, period: PeriodQuery, codebook: "Codebook | None"
 ) -> LogHead:
@@ -367,16 +342,17 @@ def _export_from_server(
     from ganger.cli.source.remote_export import (
         download_export,
         fetch_export_position_range,
+        fetch_hash_at,
         stream_export_lines,
     )
     from ganger.store.files.importing import import_log
 
     client = Client(url, name)
     if codebook is None:
-        with _open_export_output(file) as out:
+        with open_export_file(file, partial(fetch_hash_at, client)) as out:
             return download_export(client, period, out)
     begin, end = (0, None) if period == PeriodQuery() else fetch_export_position_range(client, period)
-    needs_whole_log = end is None or _read_unredacted_header(file) is not None  # to compare their histories
+    needs_whole_log = end is None or read_header_if_log(file) is not None  # to compare their histories
     with TemporaryDirectory(prefix="ganger-") as folder:
         copy = Settings(str(Path(folder) / "export.db"), name)
         with (
@@ -393,18 +369,6 @@ def _load_codebook(path: Path | None) -> "Codebook":
     from ganger.cli.redaction_key import Codebook
 
     return Codebook.empty(path) if path is None else Codebook.read(path)
-
-
-@contextmanager
-def _open_export_output(file: Path | None) -> Iterator[BinaryIO]:
-    """Open the stream to which an export is written. A file appears only when it is complete."""
-    from ganger.store.files.compression import open_archive
-
-    if file is None or file == STDIO_PATH:
-        yield sys.stdout.buffer
-        return
-    with write_atomically(file) as part, open_archive(part, "w") as out:
-        yield out
 
 
 def _format_position_and_hash(head: LogHead) -> str:

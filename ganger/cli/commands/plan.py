@@ -188,7 +188,8 @@ def command(
         settings, context, kubeconfig, {"--since": since, "--until": until}
     )
     _reject_option_conflict({"--dask": dask}, {"--workers": workers})
-    _require_chart_folder_exists(chart)
+    if chart is not None:
+        _check_chart_file(chart, inputs=(*named, *queues))
     click.get_current_context().with_resource(limit_process_to_free_memory())
     configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, store_config = _read_jobs_nodes_and_config(
@@ -329,8 +330,11 @@ def _prepare_simulation_runs(
     return loads, baseline, series
 
 
-def _require_chart_folder_exists(chart: Path | None) -> None:
-    if chart is not None and not chart.parent.is_dir():
+def _check_chart_file(chart: Path, *, inputs: tuple[str, ...]) -> None:
+    from ganger.cli.atomic_write import protect_inputs_and_stores
+
+    protect_inputs_and_stores(chart, map(Path, inputs))
+    if not chart.parent.is_dir():
         raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
 
 

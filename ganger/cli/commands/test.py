@@ -104,6 +104,10 @@ def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, juni
     Exit code 0: all passed; 1: some failed.
     """
     found = list(find_scenarios(paths))
+    if junit is not None:
+        from ganger.cli.atomic_write import protect_inputs_and_stores
+
+        protect_inputs_and_stores(junit, (scenario.path for scenario in found))
     scenarios = [scenario for scenario in found if wanted(_searchable_text(scenario))]
     if not scenarios:
         raise CannotDo(f"-k selects none of {len(found)} scenarios" if found else "no scenario found")

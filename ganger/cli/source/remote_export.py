@@ -38,6 +38,20 @@ def fetch_export_position_range(client: Client, period: PeriodQuery) -> tuple[in
     return header.first_position - 1, header.last_position
 
 
+def fetch_hash_at(client: Client, position: int) -> str | None:
+    """Return the hash at the end of the batch at `position`; None if the server's log lacks the position.
+
+    It reads the header of an export, which needs no other right than the export itself.
+    """
+    try:
+        with stream_export_lines(client, PeriodQuery(until=str(position))) as lines:
+            return parse_header(next(lines, b"")).head_hash
+    except FromServer as error:
+        if error.reason != "Expired":
+            raise
+        return None
+
+
 @contextmanager
 def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterator[bytes]]:
     """Yield the lines of the server's log for `period`. Raises FromServer, or CannotDo if it is cut off."""
