@@ -167,8 +167,7 @@ def may_be_archive(first_line: bytes) -> bool:
 
 def read_archive(source: Iterable[bytes]) -> Archive:
     """Parse an exported log's header and start State; its events are read lazily. Raises BadArchive."""
-    # Windows changes the ends of lines, which no hash covers.
-    lines = enumerate((line[:-2] + b"\n" if line.endswith(b"\r\n") else line for line in source), 1)
+    lines = _number_lines(source)
     _, first = next(lines, (1, b""))
     header = parse_header(first)
     if not header.start_lines:
@@ -177,6 +176,28 @@ def read_archive(source: Iterable[bytes]) -> Archive:
     start = _parse_start_state(header, lines)
     carried = _parse_carried_events(header, start, lines)
     return Archive(header, start, carried, _parse_events(header, start.head, carried, lines))
+
+
+def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
+    """Yield the lines that are not blank with their numbers. Each whole line ends with one `\\n`.
+
+    Editors, shells and Windows change the space between lines, which no hash covers. A file that is cut off
+    is still noticed, since its header names the last position and hash.
+    """
+    for number, line in enumerate(source, 1):
+        if line.endswith(b"}\n"):
+            yield number, line
+        elif content := line.rstrip():
+            is_whole = line.endswith(b"\n") or _is_json(content)
+            yield number, content + b"\n" if is_whole else content
+
+
+def _is_json(text: bytes) -> bool:
+    try:
+        msgspec.json.decode(text, type=msgspec.Raw)
+    except (msgspec.DecodeError, RecursionError):
+        return False
+    return True
 
 
 def _format_hashed_line(digest: bytes, middle: bytes, line: bytes) -> bytes:
@@ -215,8 +236,9 @@ def _parse_carried_events(
 ) -> Iterator[EventWithSubjects]:
     """Yield the older events to which the start State refers, verifying their separate hash chain."""
     digest, position = chained_hash(GENESIS, start.line), 0
-    for number in range(3, header.start_lines + 2):
-        _, raw = next(lines, (number, b""))
+    number = 2
+    for _ in range(header.start_lines - 1):
+        number, raw = next(lines, (number + 1, b""))
         line = _verify_start_line(header, raw, number, digest)
         digest = chained_hash(digest, line)
         try:
@@ -261,7 +283,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
         )
     try:
         header = msgspec.json.decode(line, type=ArchiveHeader)
-        if canonical_json(header) + b"\n" != line:
+        if canonical_json(header) != line.rstrip():
             raise ValueError("it is not in canonical form")
         _parse_hash(header.chain_hash)
         _check_header(header)

@@ -41,6 +41,7 @@ size."""
 MAX_FILE_BYTES: Final = 256 << 20
 """Bytes of a file that is read into memory, such as the output of `kubectl get -o json` for 30,000 Pods."""
 
+_MAX_LEADING_BLANK_LINES: Final = 100
 _BUFFER: Final = 128 << 10
 _ZSTD: Final = b"\x28\xb5\x2f\xfd"
 _GZIP: Final = b"\x1f\x8b"
@@ -55,9 +56,10 @@ def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
 
 
 def first_line_of(path: Path) -> bytes:
-    """Return the beginning of a file's first line, which shows its format. Raises BadArchive."""
+    """Return the beginning of the first line that is not blank, which shows the format. Raises BadArchive."""
     with open_archive(path, "r") as source:
-        return source.readline(1024)
+        lines = (source.readline(1024) for _ in range(_MAX_LEADING_BLANK_LINES))
+        return next((line for line in lines if not line.isspace()), b"\n")
 
 
 def is_exported_log(path: Path) -> bool:
