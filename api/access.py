@@ -15,6 +15,9 @@ from ganger.worker.clocks import steady_us
 ACCESS_KEY: Final = "ganger.access"
 """The key in a request's scope for its UserAccess."""
 
+CLUSTER_KEY: Final = "ganger.cluster"
+"""The key in a request's scope for the name of the cluster, if the path has one."""
+
 
 class ResourceRight(msgspec.Struct, frozen=True, omit_defaults=True):
     """An RBAC permission for a verb on a resource. An empty `namespace` or `name` means all."""

@@ -26,6 +26,7 @@ from ganger.api.routers import (
     export,
     health,
     history,
+    index,
     kube_events,
     log,
     objects,
@@ -103,6 +104,7 @@ def create_app(
     app.state.title = title
     app.state.slots = ServerConcurrencyLimits()
     ganger_routers = (
+        index.router,
         history.router,
         why.router,
         queue.router,

@@ -5,12 +5,10 @@ import re
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from ganger.api.access import CLUSTER_KEY
 from ganger.api.errors import bad_value_error, error_response, unknown_route_error
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE
-
-CLUSTER_KEY = "ganger.cluster"
-"""The key in a request's scope for the name of the cluster, if the path has one."""
 
 _PREFIX = re.compile(r"/clusters/([^/]+)(/.*)?")
 

@@ -12,8 +12,7 @@ from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
 
-from ganger.api.access import user_access_of
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter

@@ -240,6 +240,28 @@ class Head(AnswerBody):
     time: str | None
 
 
+class Route(AnswerBody):
+    """A route of ganger's own API."""
+
+    method: str
+    """The HTTP method."""
+    path: str
+    """The path, with its variables in braces."""
+    summary: str
+    """What the route answers."""
+    parameters: list[str]
+    """The names of its query parameters."""
+
+
+class RouteIndex(AnswerBody):
+    """The routes of ganger's own API."""
+
+    routes: list[Route]
+    """The routes, sorted by path."""
+    time: str | None
+    """The cluster's present time, from which ages count. None if the cluster does not exist yet."""
+
+
 class Entry(Head):
     """An event with its position, its hash and its time."""
 
@@ -283,6 +305,7 @@ _ANSWERS: Final = (
     Object,
     ObjectList,
     ReplayResult,
+    RouteIndex,
     State,
     StateDifference,
     Status,

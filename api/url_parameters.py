@@ -125,14 +125,14 @@ def parse_time(cluster: Cluster, field: str, text: str | None) -> int | None:
 async def reject_unknown_parameters(request: Request) -> None:
     if not request.query_params:
         return
-    names = _query_parameter_names(request.scope["route"])
+    names = query_parameter_names(request.scope["route"])
     for name in request.query_params:
         if name not in names:
             known = f"the parameters are {', '.join(names)}" if names else "there are none here"
             raise BadRequest(f"{name}: unknown parameter: {known}")
 
 
-def _query_parameter_names(route: APIRoute) -> tuple[str, ...]:
+def query_parameter_names(route: APIRoute) -> tuple[str, ...]:
     others = (params.Path, params.Header, params.Cookie)
     found = get_flat_params(route.dependant)
     return tuple(field.alias for field in found if not isinstance(field.field_info, others))

@@ -17,6 +17,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ganger.api.access import (
     ACCESS_KEY,
+    CLUSTER_KEY,
     UNRESTRICTED,
     Authority,
     UserAccess,
@@ -26,8 +27,7 @@ from ganger.api.access import (
 from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules_by_route
 from ganger.api.auth.sign_in import is_ui_path, render_access_denied_page
 from ganger.api.auth.tokens import READ_METHODS, extract_token
-from ganger.api.cluster_prefix import CLUSTER_KEY
-from ganger.api.errors import error_response, unknown_route_error, wrong_method_error
+from ganger.api.errors import error_response, unmatched_request_error, wrong_method_error
 from ganger.domain.errors import Forbidden, Refused
 
 RECHECK_US: Final = 1_000_000
@@ -98,7 +98,7 @@ class AuthGuard:
                 if scope["method"] in methods:
                     return path, match.groupdict()
                 is_known = True
-        raise wrong_method_error() if is_known else unknown_route_error(scope["path"])
+        raise wrong_method_error() if is_known else unmatched_request_error(scope)
 
     def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
         access = _authenticate_request(authority, request)

@@ -43,7 +43,7 @@ READER_PATHS: Final = (
 
 _DISCOVERY: Final = (
     "/version /api /api/v1 /apis /apis/{group} /apis/{group}/{version} /openapi/v2 /openapi/v3 "
-    "/openapi/v3/api/{version} /openapi/v3/apis/{group}/{version} /openapi.json /docs"
+    "/openapi/v3/api/{version} /openapi/v3/apis/{group}/{version} /openapi.json /docs /ganger/v1"
 ).split()
 
 

@@ -13,9 +13,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.access import user_access_of
+from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.bodies import read_manifest
-from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.clusters import Clusters, ServedCluster
 from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing

@@ -12,8 +12,7 @@ from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.access import PathRight, user_access_of
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import CLUSTER_KEY, PathRight, user_access_of
 from ganger.api.clusters import get_existing_cluster
 from ganger.api.concurrency_limits import ConcurrencyLimit, PastStateRoute, concurrency_limits_of
 from ganger.api.errors import bad_parameter_error, bad_value_error, handle_ganger_error

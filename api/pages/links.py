@@ -5,7 +5,7 @@ from urllib.parse import quote, urlencode
 
 from starlette.requests import Request
 
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import CLUSTER_KEY
 from ganger.api.tenants.texts import PageLink
 from ganger.domain.kube.kinds import Kind, find_kind
 

@@ -9,8 +9,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
-from ganger.api.access import user_access_of
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import CLUSTER_KEY, user_access_of
 from ganger.api.clusters import AllClusters, ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import has_disconnected
 from ganger.api.errors import bad_value_error

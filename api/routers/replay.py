@@ -10,13 +10,16 @@ from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import LimitedRoute, has_disconnected
 from ganger.api.replies import json_reply
 from ganger.api.schemas import openapi_responses
+from ganger.api.url_parameters import parse_optional_moment
 from ganger.domain.errors import BadRequest
+from ganger.history.times.moments import MOMENT_FORMS
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshot_store_of
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LimitedRoute)
 
+Until = Annotated[str | None, Query(description=f"end with the batch at {MOMENT_FORMS}")]
 AgainstCurrent = Annotated[
     bool,
     Query(alias="againstCurrent", description="also repeat decisions of other scheduler versions"),
@@ -24,13 +27,23 @@ AgainstCurrent = Annotated[
 
 
 @router.post(
-    "/replay", summary="Check the event log", responses=openapi_responses(ReplayResult, 400, 404, 429)
+    "/replay", summary="Check the event log", responses=openapi_responses(ReplayResult, 400, 404, 410, 429)
 )
-def check(request: Request, served: ExistingCluster, against_current: AgainstCurrent = False) -> Response:
-    """Repeats all decisions up to the newest event. The answer comes at the end."""
+def check(
+    request: Request, served: ExistingCluster, against_current: AgainstCurrent = False, until: Until = None
+) -> Response:
+    """Repeats all decisions up to `until` or the newest event. The answer comes at the end."""
     log = served.cluster.log
+    end = parse_optional_moment(served.cluster, "until", until)
     source = _CancellableLog(log, request)
-    return json_reply(replay(source, snapshots=snapshot_store_of(log), against_current=against_current))
+    return json_reply(
+        replay(
+            source,
+            snapshots=snapshot_store_of(log),
+            against_current=against_current,
+            until=end and end.position,
+        )
+    )
 
 
 class _CancellableLog(StoredLog):

@@ -19,8 +19,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.access import ACCESS_KEY, ResourceRight, user_access_of
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import ACCESS_KEY, CLUSTER_KEY, ResourceRight, user_access_of
 from ganger.api.errors import error_response
 from ganger.api.tenants.common_words import WORD
 from ganger.api.tenants.names import NameIndex, namespace_of
@@ -35,7 +34,7 @@ _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _RedactingResponse, if it has one."""
 
 _UNFILTERED = re.compile(
-    r"/(?:docs|openapi\.json|openapi/.*|api/v1/persistentvolumes/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)"
+    r"/(?:docs|ganger/v1|openapi\.json|openapi/.*|api/v1/persistentvolumes/.*|(?:api/v1|apis/[^/]+/[^/]+)/[^/]+)"
 )
 """Descriptions of the API, and the volumes and lists that need a right for the whole cluster."""
 

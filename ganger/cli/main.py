@@ -87,6 +87,19 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
 }
 COMMANDS = {name: text for commands in HELP_SECTIONS.values() for name, text in commands.items()}
 
+_GROUPS = ("config", "db", "log")
+_SYNONYMS = {
+    "attempts": "rejections",
+    "audit": "rejections",
+    "create": "apply",
+    "decisions": "rejections",
+    "events": "get events",
+    "explain": "why",
+    "help": "--help",
+    "list": "get",
+}
+"""The commands for words that users know from kubectl, the manual or the web page."""
+
 
 class LazyCommands(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -109,12 +122,28 @@ class LazyCommands(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """As in click, but the error for an unknown command suggests similar names."""
+        """As in click, but the error for an unknown command names the nearest command."""
         words = args[:1] + normalize_boolean_flags(args[1:]) if ctx.info_name == KUBECTL_PLUGIN else args
         try:
             return super().resolve_command(ctx, words)
         except click.exceptions.NoSuchCommand as error:
-            raise click.exceptions.NoSuchCommand(args[0], possibilities=COMMANDS, ctx=ctx) from error
+            if meant := self._find_meant_command(ctx, args[0]):
+                raise click.UsageError(
+                    f"No such command {args[0]!r}. Did you mean {meant!r}?", ctx
+                ) from error
+            raise
+
+    def _find_meant_command(self, ctx: click.Context, word: str) -> str | None:
+        """Return the command that is nearest to `word`, such as `log export` for `export`."""
+        from ganger.domain.kube.wording import nearest_name
+
+        meanings = {name: name for name in COMMANDS} | _SYNONYMS
+        for name in _GROUPS:
+            group = self.get_command(ctx, name)
+            assert isinstance(group, click.Group)
+            meanings |= {each: f"{name} {each}" for each in group.commands}
+        nearest = nearest_name(word, meanings)
+        return nearest and meanings[nearest]
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the subcommands by section, without importing them."""

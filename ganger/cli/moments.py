@@ -1,10 +1,11 @@
 """Moments as people write them: `--at 120`, `2h`, `02:00`, `yesterday 14:30`, `2026-12-17`.
 
-Times without a zone are in that of this machine.
+Times without a zone are in that of this machine. Their day depends on the clock of the source, so they are
+resolved only when the source is open.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -13,7 +14,13 @@ import click
 
 from ganger.cli.console import print_note
 from ganger.domain.errors import Expired
-from ganger.history.times.written_times import AGE, parse_human_time
+from ganger.history.times.written_times import (
+    AGE,
+    format_in_utc,
+    is_day_or_clock_time,
+    parse_human_time,
+    parse_seconds_ago,
+)
 
 if TYPE_CHECKING:
     from ganger.history.times.moments import Moment
@@ -26,35 +33,30 @@ MOMENT_FORMS_TEXT = (
 STORE_MOMENT_PATTERN = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
 """The forms of a moment that stores and servers accept and validate themselves."""
 
+_END_OF_LEAP_YEAR = datetime(2000, 12, 31, tzinfo=UTC)
+"""Stands for the present until the source is open. Each date without a year has occurred by then."""
+
 
 class MomentParam(click.ParamType):
-    """An option for a log position, time or age. A local time is converted to RFC 3339 and echoed."""
+    """An option for a log position, time or age."""
 
     name = "MOMENT"
-    may_be_future = False
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Return `value` in a form that stores and servers accept."""
-        now = datetime.now(UTC)
+        """Check the form of `value`, and write an age as stores and servers accept it."""
+        if (seconds := parse_seconds_ago(value)) is not None:
+            return f"-{seconds}s"
         try:
-            meant = parse_human_time(value, now)
+            is_time = parse_human_time(value, _END_OF_LEAP_YEAR, UTC) is not None
         except ValueError as error:
             self.fail(f"{value!r}: {error}", param, ctx)
-        if meant is None:
-            if STORE_MOMENT_PATTERN.fullmatch(value) is None:
-                self.fail(f"{value!r} must be {MOMENT_FORMS_TEXT}", param, ctx)
-            # Servers of earlier releases take an age only with its minus.
-            return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
-        if meant > now and not self.may_be_future:
-            self.fail(f"{value!r} is {_format_local_time(meant)}, which is in the future", param, ctx)
-        print_note(f"{value} is {_format_local_time(meant)}")
-        return meant.astimezone(UTC).isoformat().replace("+00:00", "Z")
+        if not is_time and STORE_MOMENT_PATTERN.fullmatch(value) is None:
+            self.fail(f"{value!r} must be {MOMENT_FORMS_TEXT}", param, ctx)
+        # Servers of earlier releases take an age only with its minus.
+        return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
 
 
-class WindowEdgeParam(MomentParam):
-    """The start or end of a time window. It may be in the future, as for a month that is not over."""
-
-    may_be_future = True
+WindowEdgeParam = MomentParam
 
 
 class RetentionParam(click.ParamType):
@@ -78,6 +80,7 @@ def parse_moment_option(
     Raises a usage error for invalid text, and Expired for a time that the log does not cover. `may_precede`
     allows times before the log begins.
     """
+    text = resolve_local_time(cluster, text, option)
     if text is None:
         return None
     from ganger.history.times import moments
@@ -97,8 +100,44 @@ def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int 
     """Like `parse_moment_option`, but return only the time in microseconds, even outside the log."""
     from ganger.history.times import moments
 
+    text = resolve_local_time(cluster, text, option)
     with _reraise_as_usage_error(text, option):
         return None if text is None else moments.parse_time_us(cluster, text)
+
+
+def resolve_local_time(cluster: "Cluster", text: str | None, option: str) -> str | None:
+    """Convert a time such as `10:15` to RFC 3339 by the cluster's clock, and echo it. Other text stays."""
+    if text is None or not is_day_or_clock_time(text):
+        return text
+    from ganger.history.times.moments import human_time_to_rfc3339
+
+    with _reraise_as_usage_error(text, option):
+        exact = human_time_to_rfc3339(cluster, text, zone=None)
+    assert exact is not None
+    _echo_once(text, datetime.fromisoformat(exact))
+    return exact
+
+
+def resolve_local_time_by_clock(read_clock: Callable[[], datetime], text: str, option: str) -> str:
+    """Like `resolve_local_time`, but by another clock, which is read only if it is needed."""
+    if not is_day_or_clock_time(text):
+        return text
+    now = read_clock()
+    with _reraise_as_usage_error(text, option):
+        meant = parse_human_time(text, now)
+    assert meant is not None
+    _echo_once(text, meant)
+    return format_in_utc(meant)
+
+
+def _echo_once(text: str, meant: datetime) -> None:
+    """Print how a time was understood, unless this command has printed that already."""
+    note = f"{text} is {_format_local_time(meant)}"
+    context = click.get_current_context(silent=True)
+    printed = set() if context is None else context.meta.setdefault(__name__, set())
+    if note not in printed:
+        printed.add(note)
+        print_note(note)
 
 
 @contextmanager

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from os import PathLike, fspath
 from typing import Any, TypeAlias
 
@@ -12,7 +12,8 @@ import click
 from ganger.cli.console import collect_notes, print_logs_as_notes
 from ganger.cli.errors import CannotDo, format_os_error, format_usage_error
 from ganger.cli.manifest_files import PastedText
-from ganger.cli.moments import MomentParam, WindowEdgeParam
+from ganger.cli.moments import MomentParam
+from ganger.history.times.written_times import format_in_utc
 
 StrPath: TypeAlias = str | PathLike[str]
 When: TypeAlias = int | str | datetime | timedelta
@@ -33,16 +34,16 @@ def silence_cli_output() -> Iterator[None]:
         raise CannotDo(format_os_error(error)) from error
 
 
-def to_moment_argument(when: When | None, name: str, *, may_be_future: bool = False) -> str | None:
+def to_moment_argument(when: When | None, name: str) -> str | None:
     """Convert a position, time or age to the text of `--at`. `name` is for error messages."""
     if when is None:
         return None
     if isinstance(when, datetime):
-        return when.astimezone(UTC).isoformat().replace("+00:00", "Z")
+        return format_in_utc(when)
     if isinstance(when, timedelta):
         return f"-{abs(when) // timedelta(seconds=1)}s"
     try:
-        return (WindowEdgeParam if may_be_future else MomentParam)().convert(str(when), None, None)
+        return MomentParam().convert(str(when), None, None)
     except click.BadParameter as error:
         raise CannotDo(f"{name}: {error.message}") from error
 

@@ -9,6 +9,7 @@ from typing import Literal, Self, overload
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import read_configuration
+from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings
 from ganger.cli.source.cached_source import CachedSource
 from ganger.cli.source.changes import (
@@ -147,7 +148,7 @@ class OpenedCluster:
         With `by`, which is `reason`, `namespace` or `gang`, count them instead.
         """
         with silence_cli_output():
-            period = _parse_period(since, until, may_be_future=True)
+            period = _parse_period(since, until)
         wanted = RejectionFilter(since=period.since, until=period.until, namespace=namespace, reason=reason)
         if name is None:
             with self._locked_backend() as questions:
@@ -167,9 +168,7 @@ class OpenedCluster:
         if fault := grouping_error_message(by):
             raise CannotDo(f"by: {by!r} {fault}")
         with self._locked_backend() as questions:
-            return questions.report(
-                _parse_period(since, until, may_be_future=True), by=by, namespace=namespace
-            )
+            return questions.report(_parse_period(since, until), by=by, namespace=namespace)
 
     def whatif(
         self,
@@ -236,13 +235,19 @@ class OpenedCluster:
                 target, at=to_moment_argument(at, "at"), redact=redact, deadline=deadline
             )
 
-    def replay(self, *, against_current: bool = False) -> ReplayResult:
+    def replay(self, *, against_current: bool = False, until: When | None = None) -> ReplayResult:
         """Recompute each logged scheduling decision. The result is `same`, or has the first `divergence`."""
         with self._locked_backend() as questions:
             if isinstance(questions.cluster, ListedCluster):
                 raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
             log = questions.cluster.log
-            return replay(StoredLog(log), snapshots=snapshot_store_of(log), against_current=against_current)
+            end = parse_moment_option(questions.cluster, to_moment_argument(until, "until"), "until")
+            return replay(
+                StoredLog(log),
+                snapshots=snapshot_store_of(log),
+                against_current=against_current,
+                until=end and end.position,
+            )
 
     @contextmanager
     def _locked_backend(self) -> Iterator[LocalQuestions]:
@@ -276,10 +281,10 @@ def _validate_choice(name: str, value: object, choices: Iterable[object]) -> Non
         raise CannotDo(f"{name}: {value!r} must be one of {', '.join(map(str, known))}")
 
 
-def _parse_period(since: When | None, until: When | None, *, may_be_future: bool = False) -> PeriodQuery:
+def _parse_period(since: When | None, until: When | None) -> PeriodQuery:
     return PeriodQuery(
-        to_moment_argument(since, "since", may_be_future=may_be_future),
-        to_moment_argument(until, "until", may_be_future=may_be_future),
+        to_moment_argument(since, "since"),
+        to_moment_argument(until, "until"),
     )
 
 

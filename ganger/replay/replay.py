@@ -15,7 +15,7 @@ import msgspec
 
 from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.kube.kinds import CLAIM_KINDS
-from ganger.domain.log.envelope import Envelope
+from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
     VERSIONS,
     Advised,
@@ -43,7 +43,7 @@ from ganger.store.beginnings import LogStart
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.files.archive import read_archive
 from ganger.store.files.compression import open_archive, read_lines
-from ganger.store.log import ATTEMPT, EventLog
+from ganger.store.log import ATTEMPT, EventLog, before_log_start_error
 from ganger.store.snapshots import Snapshots
 
 ProgressCallback = Callable[[int], None]
@@ -214,14 +214,15 @@ def replay(
     *,
     snapshots: Snapshots | None = None,
     against_current: bool = False,
+    until: int | None = None,
 ) -> ReplayResult:
     """Replay a log, repeat its scheduling decisions, and stop at the first that differs from the record.
 
     `snapshots` are compared with the computed State. With `against_current`, attempts of ganger versions with
     other scheduling rules are repeated, too. Raises CorruptLog with the position if the hash chain is broken
-    or an event cannot be folded.
+    or an event cannot be folded. With the position `until`, the replay ends after the batch of that event.
     """
-    return _Replay(source, snapshots, against_current).run(progress)
+    return _Replay(source, snapshots, against_current).run(progress, until)
 
 
 class _Replay:
@@ -249,9 +250,14 @@ class _Replay:
         self._compared = 0
         self._bad: list[BadSnapshot] = []
 
-    def run(self, progress: ProgressCallback | None) -> ReplayResult:
+    def run(self, progress: ProgressCallback | None, until: int | None) -> ReplayResult:
+        if until is not None and until < self._begins:
+            raise before_log_start_error(until, self._begins)
         divergence = None
         for stored in self._source.events():
+            if until is not None and stored.position > until and decode_line(stored.line).index == 0:
+                divergence = self._missing_event_divergence()
+                break
             self._again.redecide_for_current_state()
             self._advice.recompute_for_current_state()
             divergence = self._compare_event(stored, self._checker.check(stored))

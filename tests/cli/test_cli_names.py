@@ -138,3 +138,17 @@ def test_not_found_error_also_suggests_jobs_without_pods(ganger, folder, command
 def test_why_at_a_past_time_on_a_dump_points_to_ganger_record(ganger):
     error = ganger("why", "llm", "--at", "-1h", "-f", str(REPO / "examples/clusters/native.json")).err
     assert error.endswith("run `ganger` without -f or --context on the store of `ganger record`\n")
+
+
+@pytest.mark.parametrize(
+    ("word", "meant"),
+    [
+        ("export", "log export"),
+        ("bakup", "db backup"),
+        ("explain", "why"),
+        ("rej", "rejections"),
+        ("WHY", "why"),
+    ],
+)
+def test_an_unknown_command_names_the_nearest(ganger: Ganger, word: str, meant: str) -> None:
+    assert f"Did you mean {meant!r}?" in ganger.error(word)

@@ -3,14 +3,18 @@
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 
 import click
 import pytest
 
+from ganger import open as open_cluster
 from ganger.cli.moments import MomentParam
 from ganger.history.times.written_times import parse_human_time
 from support.commands.cli_world import Ganger, MemoryCluster
+from support.commands.serving import serving
 
+INCIDENT = str(Path(__file__).parents[2] / "examples" / "incidents" / "too-few-gpus.jsonl")
 NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
 
 
@@ -70,11 +74,11 @@ def test_local_time_returns_none_for_positions_ages_and_other_text(text: str) ->
     [
         pytest.param("25:00", "'25:00': ", id="no such hour"),
         pytest.param("2026-02-30", "'2026-02-30': ", id="no such day"),
-        pytest.param("2999-01-01 02:00", "which is in the future", id="the future"),
+        pytest.param("0001-01-01", "out of range", id="no such year"),
         pytest.param("tomorrow", "must be a position", id="another word"),
     ],
 )
-def test_time_option_rejects_impossible_future_and_unknown_times(text: str, told: str) -> None:
+def test_time_option_rejects_impossible_and_unknown_times(text: str, told: str) -> None:
     with pytest.raises(click.BadParameter, match=told):
         MomentParam().convert(text, None, None)
 
@@ -89,3 +93,67 @@ def test_at_with_a_local_time_prints_the_assumed_time_zone(
     assert ganger("get", "pods", "--at", "2025-12-31").err.endswith(
         "error: 2025-12-30T23:00:00Z is before the log begins, at 2026-01-01T00:00:00Z\n"
     )
+
+
+def test_a_local_time_in_the_future_is_refused(ganger: Ganger, memory_cluster: MemoryCluster) -> None:
+    result = ganger("get", "pods", "--at", "2999-01-01 02:00")
+    assert (result.code, "is in the future" in result.err) == (2, True)
+
+
+SAME_MOMENTS = {
+    "19:15": "2026-03-02T10:15:00Z",
+    "today 19:15": "2026-03-02T10:15:00Z",
+    "2 Mar 10:15 UTC": "2026-03-02T10:15:00Z",
+    "20 minutes ago": "20m",
+}
+"""For the incident, as a user in Tokyo writes them."""
+
+QUESTIONS = (
+    "why -A -o json --at",
+    "queue -o json --at",
+    "get pods -A --at",
+    "history pg/research/llama-pretrain --until",
+    "rejections -A -o json --since",
+    "rejections -A -o json --until",
+    "report -o json --since",
+    "timeline -o json --until",
+    "diff -o json --since",
+    "whatif --cordon a100-1 --at",
+    "log export --since",
+    "log export --until",
+)
+
+
+def assert_same_answers(ganger: Ganger, question: str, *source: str) -> None:
+    for written, exact in SAME_MOMENTS.items():
+        expected = ganger(*question.split(), exact, *source)
+        assert expected.out, expected.err
+        result = ganger(*question.split(), written, *source)
+        assert result.out == expected.out, (question, written, result.err)
+        assert result.err.count(" JST") == (":" in written)
+
+
+@pytest.mark.slow(one_in=13)
+@pytest.mark.parametrize("question", [*QUESTIONS, "replay --until"])
+@pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
+def test_times_count_from_the_end_of_a_file(ganger: Ganger, zone: None, question: str) -> None:
+    assert_same_answers(ganger, question, "--from" if question.startswith("whatif") else "-f", INCIDENT)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
+def test_times_count_from_the_end_of_a_served_file(ganger: Ganger, folder: Path, zone: None) -> None:
+    with serving(folder, "-f", INCIDENT) as server:
+        for question in QUESTIONS:
+            assert_same_answers(ganger, question, "--server", server.url)
+        assert server.get("/ganger/v1/queue?at=10:15")["time"].startswith("2026-03-02T10:15:00")
+        assert server.get("/ganger/v1/rejections?since=2026-03-02&until=2026-03-03")["items"]
+        assert not server.get("/ganger/v1/rejections?until=2026-03-02")["items"]
+
+
+@pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
+def test_times_count_from_the_end_of_a_file_in_python(zone: None) -> None:
+    with open_cluster(INCIDENT) as cluster:
+        for written, exact in SAME_MOMENTS.items():
+            assert cluster.report(since=written) == cluster.report(since=exact)
+            assert cluster.replay(until=written) == cluster.replay(until=exact)

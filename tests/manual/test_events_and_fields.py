@@ -9,6 +9,7 @@ from pydantic.alias_generators import to_camel
 from ganger.api.app import create_app
 from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import described_schemas, mark_defaults_as_required, request_body_schema
+from ganger.cli.commands.log import Verification
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
@@ -39,10 +40,11 @@ ANSWERS = {
     "get": ["Object", "ObjectList"],
     "reproduce": [],
     "config show": ["Configuration"],
+    "log verify": ["Verification"],
     "db size": ["StoreSize"],
 }
 """The structs of each command's section."""
-WITHOUT_A_ROUTE = (HistoryEntry, CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize)
+WITHOUT_A_ROUTE = (HistoryEntry, CapacityPlan, GoalRun, GoalRecordedWaits, StoreSize, Verification)
 BASES = {"Explanation": "Brief", "GoalRun": "RunFigures", "GoalRecordedWaits": "RecordedWaits"}
 
 
@@ -55,7 +57,7 @@ def own_routes(openapi):
     for path, operations in openapi["paths"].items():
         if path.startswith(GANGER_V1):
             for method, operation in operations.items():
-                yield f"{method.upper()} {path.removeprefix(GANGER_V1)}", operation
+                yield f"{method.upper()} {path.removeprefix(GANGER_V1) or '/'}", operation
 
 
 def test_events_page_is_current(golden_page):

@@ -6,6 +6,7 @@ import json
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Annotated, Any, Final, NamedTuple, TypeAlias
 
 from mcp.types import CallToolResult, TextContent
@@ -33,6 +34,7 @@ from ganger.cli.source.changes import (
     read_change_manifests,
 )
 from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.domain.errors import NotFound
 from ganger.report.summary import summary_sentences
@@ -68,7 +70,8 @@ Within = Annotated[str | None, Field(pattern=_LABEL, description="Default: all n
 At = Annotated[
     str | None,
     Field(
-        max_length=64, description="A past time of a record: 2h (ago), a time in RFC 3339, or a log position."
+        max_length=64,
+        description="A past time of a record: 2h (ago), 10:15, a date, RFC 3339, or a log position.",
     ),
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
@@ -322,7 +325,15 @@ class Tools:
         A wait is from the creation of a job to its first start. Default: all the time of the source.
         """
         with self._source.open_for_tool_call() as call:
-            totals = call.questions.report(PeriodQuery(since, until), by=by, namespace=namespace or None)
+            ask = partial(call.questions.report, PeriodQuery(since, until))
+            totals = ask(by=by, namespace=namespace or None)
+            if namespace and not (totals.total.jobs or totals.total.gpu_hours):
+                print_namespace_hints(
+                    call.questions.source,
+                    namespace,
+                    lambda: (each.name for each in ask(by="namespace", namespace=None).groups),
+                    advice="give another namespace, or none",
+                )
         groups = [each for each in totals.groups if (name or "") in each.name]
         if by == "job":
             groups.sort(key=lambda job: -job.wait_seconds.max)
@@ -350,7 +361,7 @@ def _build_tool_result(
 
     The newest notes come first, since truncation drops the last ones.
     """
-    notes = [*fields.get("notes", ()), *reversed(call.notes)]
+    notes = [*fields.get("notes", ()), *reversed(dict.fromkeys(call.notes))]
     whole = model.model_validate({**fields, "source": call.age, "notes": notes})
     data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
     data = truncate_to_fit(data, max_kb * _BYTES_PER_KB, next_page)

@@ -2,16 +2,18 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
+import msgspec
 
 from ganger.cli import options
 from ganger.cli.archives import import_exported_log, require_empty_cluster_log, rereadable_path
 from ganger.cli.atomic_write import protect_inputs_and_stores
-from ganger.cli.console import escape_to_one_line, print_note, progress_bar, warn
+from ganger.cli.console import escape_to_one_line, print_json, print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
 from ganger.cli.export_file import (
     hash_in_log,
@@ -19,7 +21,12 @@ from ganger.cli.export_file import (
     protect_log_of_other_history,
     read_header_if_log,
 )
-from ganger.cli.moments import MomentParam, parse_moment_option
+from ganger.cli.moments import (
+    MomentParam,
+    parse_moment_option,
+    resolve_local_time,
+    resolve_local_time_by_clock,
+)
 from ganger.cli.open_cluster import create_cluster_atomically
 from ganger.cli.options import STDIO_PATH, server_option
 from ganger.cli.settings import Settings, pass_settings
@@ -35,6 +42,19 @@ if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
+
+
+class Verification(msgspec.Struct, frozen=True, kw_only=True):
+    """What the check of a log found."""
+
+    verified: bool
+    """Whether the whole log is intact."""
+    position: int | None
+    """The position of the newest event, or of the damage. None if the damage is not in an event."""
+    hash: str | None = None
+    """The hash of the newest event. None if the log is damaged."""
+    error: str | None = None
+    """What is damaged. None if the log is intact."""
 
 
 @click.group()
@@ -65,9 +85,10 @@ def head(settings: Settings) -> None:
 
 
 @command.command()
+@options.output_option("json")
 @options.log_file_option("log")
 @pass_settings
-def verify(settings: Settings) -> int:
+def verify(settings: Settings, output: str | None) -> int:
     """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position.
 
     LOG is an exported log, or - for standard input. The default is the log in the store. A damaged log in a
@@ -83,7 +104,7 @@ def verify(settings: Settings) -> int:
     if settings.file is None:
         with open_log(settings) as log:
             return _print_verification(
-                lambda progress: verify_and_update_mark(log, progress), log.head().position
+                lambda progress: verify_and_update_mark(log, progress), log.head().position, output
             )
     with rereadable_path(settings.file) as path:
         header = parse_header(first_line_of(path))  # a file that is no log is wrong use, and not damage
@@ -92,18 +113,27 @@ def verify(settings: Settings) -> int:
             validate_log(ArchivedLog(path), progress)
             return ArchivedLog(path).head()
 
-        return _print_verification(verify_file, header.last_position)
+        return _print_verification(verify_file, header.last_position, output)
 
 
-def _print_verification(check: Callable[[Callable[[int], None]], LogHead], last_position: int) -> int:
+def _print_verification(
+    check: Callable[[Callable[[int], None]], LogHead], last_position: int, output: str | None
+) -> int:
     """Run `check` with a progress bar, print the head or the damage, and return the exit code."""
     try:
         with progress_bar("verifying") as bar:
             newest = check(lambda done: bar(done, last_position))
     except (BadArchive, CorruptLog) as error:
-        print(f"corrupt: {escape_to_one_line(add_source_to_hints(str(error)))}")
+        message = add_source_to_hints(str(error))
+        if output == "json":
+            print_json(Verification(verified=False, position=error.position, error=message))
+        else:
+            print(f"corrupt: {escape_to_one_line(message)}")
         return 1
-    print(f"{_format_position_and_hash(newest)} verified")
+    if output == "json":
+        print_json(Verification(verified=True, position=newest.position, hash=newest.hash.hex()))
+    else:
+        print(f"{_format_position_and_hash(newest)} verified")
     return 0
 
 
@@ -207,6 +237,8 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
+    # `yesterday` counts from today, also if a wrong clock has dated the log later.
+    before = resolve_local_time_by_clock(partial(datetime.now, UTC), before, "--before")
     with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
         verify_since_snapshot(log)
         clock = SystemClock()
@@ -279,6 +311,8 @@ def _parse_export_range(cluster: "Cluster", since: str | None, until: str | None
     from ganger.replay.exporting.log_window import align_range_to_batches
     from ganger.replay.exporting.window_edges import window_edge_warnings
 
+    since = resolve_local_time(cluster, since, "--since")
+    until = resolve_local_time(cluster, until, "--until")
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
     until_when = parse_moment_option(cluster, until, "--until")
     begin, end = align_range_to_batches(

@@ -1,6 +1,7 @@
 """`ganger replay`."""
 
 import sys
+from dataclasses import replace
 from time import monotonic
 
 import click
@@ -13,8 +14,9 @@ from ganger.cli.console import (
     progress_bar,
     wrap_for_stream,
 )
+from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.options import log_file_option, output_option
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 
 
 @click.command()
@@ -23,10 +25,11 @@ from ganger.cli.settings import Settings, pass_settings
     is_flag=True,
     help="Also repeat decisions that later or unknown revisions of the rules made.",
 )
+@click.option("--until", type=MomentParam(), help="End at this position, time or age, with its whole batch.")
 @output_option("json")
 @log_file_option("log")
 @pass_settings
-def command(settings: Settings, against_current: bool, output: str | None) -> int:
+def command(settings: Settings, against_current: bool, until: str | None, output: str | None) -> int:
     """Repeat every scheduling decision of a log and compare the results.
 
     LOG is an exported log, or - for standard input. The default is the log in the store, whose snapshots are
@@ -45,15 +48,18 @@ def command(settings: Settings, against_current: bool, output: str | None) -> in
 
             with rereadable_path(settings.file) as file:
                 validate_log(ArchivedLog(file))
-                result = replay(ArchivedLog(file), bar, against_current=against_current)
+                end = _resolve_end(replace(settings, observed=ObservedCluster((file,))), until)
+                result = replay(ArchivedLog(file), bar, against_current=against_current, until=end)
         else:
             with open_log(settings) as stored:
-                last = stored.head().position
+                end = _resolve_end(settings, until)
+                last = end or stored.head().position
                 result = replay(
                     StoredLog(stored),
                     lambda done: bar(done, last),
                     snapshots=snapshot_store_of(stored),
                     against_current=against_current,
+                    until=end,
                 )
     if is_terminal(sys.stderr):
         seconds = monotonic() - started
@@ -68,3 +74,14 @@ def command(settings: Settings, against_current: bool, output: str | None) -> in
             )
         )
     return 0 if result.same else 1
+
+
+def _resolve_end(settings: Settings, until: str | None) -> int | None:
+    """Return the position of `--until`; None without that option."""
+    if until is None:
+        return None
+    from ganger.cli.source.backends import open_for_reading
+
+    with open_for_reading(settings) as cluster:
+        moment = parse_moment_option(cluster, until, "--until")
+    return moment and moment.position

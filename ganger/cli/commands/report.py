@@ -10,7 +10,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_note, print_text
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import WindowEdgeParam
+from ganger.cli.moments import MomentParam
 from ganger.cli.open_cluster import may_write_caches
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import open_question_backend
@@ -60,8 +60,8 @@ class _GroupingChoice(click.Choice[str]):
 
 
 @click.command(cls=CommandSuggestingPlan)
-@click.option("--since", type=WindowEdgeParam(), help="Start at this time, age (30d) or position.")
-@click.option("--until", type=WindowEdgeParam(), help="End just before this time, age or position.")
+@click.option("--since", type=MomentParam(), help="Start at this time, age (30d) or position.")
+@click.option("--until", type=MomentParam(), help="End just before this time, age or position.")
 @click.option(
     "--by",
     type=_GroupingChoice((*GROUPINGS, f"{BY_LABEL}KEY")),

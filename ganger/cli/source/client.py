@@ -7,6 +7,7 @@ import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
+from datetime import UTC, datetime
 from http import HTTPStatus
 from typing import Any, Final, TypeVar
 from urllib.parse import SplitResult, quote, urlencode
@@ -16,6 +17,7 @@ from urllib3 import BaseHTTPResponse
 
 from ganger.cli.console import warn
 from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.moments import resolve_local_time_by_clock
 from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.describing.difference import StateDifference
@@ -46,6 +48,7 @@ RETRY_BUDGET_S = 60
 HISTORY_PAGE_SIZE = 1000
 
 _API_PREFIX = "/ganger/v1"
+_TIME_FIELDS = ("at", "since", "until", "from", "to")
 _JSON = "application/json"
 _TABLE = f"{_JSON};as=Table;v=v1;g=meta.k8s.io"
 _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
@@ -116,7 +119,7 @@ class Client:
 
         Each request has a new connection: a write cannot be repeated if an idle one was closed meanwhile.
         """
-        parameters = {name: value for name, value in query.items() if value is not None}
+        parameters = {name: value for name, value in self._resolve_times(query).items() if value is not None}
         target = path + (f"?{urlencode(parameters, doseq=True)}" if parameters else "")
         headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
         retry_left_s = RETRY_BUDGET_S
@@ -140,6 +143,24 @@ class Client:
                 raise _error_from_response(response, content)
             time.sleep(int(retry_after))
             retry_left_s -= max(int(retry_after), 1)
+
+    def _resolve_times(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        """Convert times such as `10:15`, which are in this machine's zone and on the server's day."""
+        resolved = dict(fields)
+        for name in _TIME_FIELDS:
+            if fields.get(name):
+                resolved[name] = resolve_local_time_by_clock(self._read_clock, fields[name], f"--{name}")
+        return resolved
+
+    def _read_clock(self) -> datetime:
+        """Return the time of the server's cluster, or of this machine if the server does not give it."""
+        try:
+            now = self.read(_API_PREFIX, _IndexResponse).time
+        except FromServer as error:
+            if error.reason != "NotFound":  # a server of an earlier release lacks the route
+                raise
+            now = None
+        return now or datetime.now(UTC)
 
     @contextmanager
     def _wrap_connection_errors(self) -> Iterator[None]:
@@ -219,7 +240,7 @@ class Client:
 
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
         """Ask the server to simulate changes, and return their effects. Raises FromServer, CannotDo."""
-        return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, question)
+        return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, self._resolve_times(question))
 
     def config(self, *, at: str | None = None) -> dict[str, Any]:
         """The configuration in force, now or as of `at`. Raises FromServer."""
@@ -360,6 +381,10 @@ class _EventItem(msgspec.Struct):
 
     event: msgspec.Raw
     hash: str
+
+
+class _IndexResponse(msgspec.Struct):
+    time: datetime | None
 
 
 class _LogHeadResponse(msgspec.Struct):

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ganger.cli.console import progress_bar
-from ganger.cli.moments import parse_moment_option, parse_time_option
+from ganger.cli.moments import parse_moment_option, parse_time_option, resolve_local_time
 from ganger.cli.named_objects import find_job_or_object, find_object, split_name_if_job_kind
 from ganger.cli.targets import NameQuery, PeriodQuery, split_name
 from ganger.domain.findings.phrase import Ref
@@ -164,6 +164,8 @@ class LocalQuestions:
         """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
         from ganger.history.rejections import find_rejections
 
+        since = resolve_local_time(self.cluster, wanted.since, "--since")
+        wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         if target is not None:
             wanted = replace(wanted, namespace=None, object=self._resolve_history_target(target, None))
         return find_rejections(self.cluster, wanted, by=by, paging=paging)

@@ -24,7 +24,11 @@ if TYPE_CHECKING:
 
 
 def print_namespace_hints(
-    source: "Cluster | Client", namespace: str, find_results: Callable[[], Iterable[str]]
+    source: "Cluster | Client",
+    namespace: str,
+    find_results: Callable[[], Iterable[str]],
+    *,
+    advice: str = "use -n or -A",
 ) -> None:
     """Print the notes that follow an empty answer for `namespace`.
 
@@ -38,7 +42,7 @@ def print_namespace_hints(
     if meant := _find_meant_namespace(source, namespace, others):
         print_note(_describe_misspelling(namespace, meant))
     if others:
-        print_note(f"{found_in_namespaces_text(sorted(others))}: use -n or -A")
+        print_note(f"{found_in_namespaces_text(sorted(others))}: {advice}")
 
 
 @contextmanager

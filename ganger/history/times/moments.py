@@ -1,7 +1,10 @@
-"""Moments in the log: a position, an RFC 3339 time, or an age such as `2h`."""
+"""Moments in the log: a position, a time, or an age such as `2h`.
+
+Ages and times such as `10:15` count from the cluster's clock, which for a file stands at its end.
+"""
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple
 
 from ganger.domain.errors import Expired
@@ -14,11 +17,17 @@ from ganger.domain.kube.times import (
     rfc3339_micro,
     strip_zero_micros,
 )
-from ganger.history.times.written_times import AGE, SECONDS_BY_UNIT, parse_human_time
+from ganger.history.times.written_times import (
+    AGE,
+    SECONDS_BY_UNIT,
+    format_in_utc,
+    parse_human_time,
+    parse_seconds_ago,
+)
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
-MOMENT_FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (2h)"
+MOMENT_FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z), a date or an age (2h)"
 
 _MAX_DAYS = 36_500
 
@@ -64,21 +73,22 @@ def is_position_time_or_age(text: str) -> bool:
     return True
 
 
-def human_time_to_rfc3339(cluster: Cluster, text: str) -> str | None:
+def human_time_to_rfc3339(cluster: Cluster, text: str, zone: tzinfo | None = UTC) -> str | None:
     """Convert a time such as `yesterday 14:30` to RFC 3339; None if it is in no such format.
 
     A date without a year gets a year that the log covers, if possible. Raises ValueError for an impossible
-    date or time.
+    date or time. A `zone` of None is that of this machine.
     """
     now = cluster.clock.now()
-    meant = parse_human_time(text, _to_utc_datetime(now), UTC)
+    meant = parse_human_time(text, _to_utc_datetime(now), zone)
     if meant is None:
         return None
     near_end = _to_utc_datetime(min(now, cluster.log.head().at + 30 * SECONDS_BY_UNIT["d"] * SECOND))
-    in_log = parse_human_time(text, _to_utc_datetime(now), UTC, last_day=near_end.date())
-    if in_log is not None and in_log.date() >= _to_utc_datetime(log_start_time(cluster.log) or now).date():
+    in_log = parse_human_time(text, _to_utc_datetime(now), zone, last_day=near_end.astimezone(zone).date())
+    start = _to_utc_datetime(log_start_time(cluster.log) or now)
+    if in_log is not None and in_log.date() >= start.astimezone(zone).date():
         meant = in_log
-    return meant.isoformat().replace("+00:00", "Z")
+    return format_in_utc(meant)
 
 
 def _to_utc_datetime(at: int) -> datetime:
@@ -118,11 +128,13 @@ def _time_at_position(cluster: Cluster, position: int) -> int:
 
 
 def _parse_age_or_time(cluster: Cluster, text: str) -> int:
-    age = AGE.fullmatch(text)
+    seconds = parse_seconds_ago(text)
+    age = AGE.fullmatch(text if seconds is None else f"{seconds}s")
     if age is not None:
         return max(cluster.clock.now() - _age_match_to_us(age), 0)
+    exact = human_time_to_rfc3339(cluster, text) or text
     try:
-        return parse_rfc3339(text)
+        return parse_rfc3339(exact)
     except ValueError as error:
         raise ValueError(f"must be {MOMENT_FORMS}") from error
 

@@ -4,7 +4,7 @@ Every command imports this module when it starts, so it must load little.
 """
 
 import re
-from datetime import UTC, date, datetime, time, timedelta, tzinfo
+from datetime import MAXYEAR, MINYEAR, UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
 
 from ganger.domain.kube.times import UNITS_WITH_DAYS, duration_part_pattern
@@ -33,14 +33,45 @@ def parse_human_time(
     A time without a date means its most recent occurrence. So does a date without a year, up to `last_day`
     (default: today). Raises ValueError for an impossible date or time.
     """
-    words = " ".join(text.lower().replace(",", " ").split())
-    if ago := _AGO.fullmatch(words):
-        count = int(ago["count"]) if ago["count"].isdecimal() else 1
-        return now.replace(microsecond=0) - timedelta(seconds=count * SECONDS_BY_UNIT[ago["unit"][0]])
+    if (seconds := parse_seconds_ago(text)) is not None:
+        return now.replace(microsecond=0) - timedelta(seconds=seconds)
+    words = _normalize(text)
     parts = _DAY_AND_TIME.fullmatch(words)
     if parts is None or not words:
         return None
     zone = UTC if parts["utc"] else zone
+    try:
+        return _resolve_day_and_time(parts, now, zone, last_day)
+    except ValueError as error:
+        raise ValueError(f"does not exist: {error}") from error
+
+
+def parse_seconds_ago(text: str) -> int | None:
+    """Parse an age in words, such as `2 hours ago`; None for other formats."""
+    ago = _AGO.fullmatch(_normalize(text))
+    if ago is None:
+        return None
+    count = int(ago["count"]) if ago["count"].isdecimal() else 1
+    return count * SECONDS_BY_UNIT[ago["unit"][0]]
+
+
+def is_day_or_clock_time(text: str) -> bool:
+    """Return whether `text` has the form of a time that depends on a time zone or on today's date."""
+    words = _normalize(text)
+    return bool(words and _DAY_AND_TIME.fullmatch(words))
+
+
+def format_in_utc(moment: datetime) -> str:
+    return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+
+
+def _normalize(text: str) -> str:
+    return " ".join(text.lower().replace(",", " ").split())
+
+
+def _resolve_day_and_time(
+    parts: re.Match[str], now: datetime, zone: tzinfo | None, last_day: date | None
+) -> datetime:
     today = now.astimezone(zone).date()
     at = time(int(parts["hour"] or 0), int(parts["minute"] or 0), int(parts["second"] or 0), tzinfo=zone)
     if parts["day"] is None:
@@ -50,6 +81,8 @@ def parse_human_time(
 
 
 def _combine_day_and_time(day: date, at: time) -> datetime:
+    if not MINYEAR < day.year < MAXYEAR:  # another time zone may have no such year
+        raise ValueError(f"year {day.year} is out of range")
     return datetime.combine(day, at).astimezone(at.tzinfo)
 
 

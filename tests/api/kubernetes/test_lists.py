@@ -117,13 +117,13 @@ def test_get_with_at_parameter_returns_the_object_as_of_that_time(api: Api) -> N
             id="version that is none",
         ),
         pytest.param(
-            f"{PODS}?at=yesterday",
+            f"{PODS}?at=soon",
             (
                 400,
                 "BadRequest",
                 (
-                    'at: Invalid value: "yesterday": must be a position (120), an RFC 3339 time'
-                    " (2026-01-01T00:00:00Z) or an age (2h)"
+                    'at: Invalid value: "soon": must be a position (120), an RFC 3339 time'
+                    " (2026-01-01T00:00:00Z), a date or an age (2h)"
                 ),
             ),
             id="moment that is none",

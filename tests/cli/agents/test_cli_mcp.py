@@ -413,3 +413,11 @@ def test_the_skill_names_commands_that_work_and_fields_that_exist(ganger):
     fields = re.findall(r"`([a-zA-Z]+)`", "".join(re.findall(r"^\| (`.*?) \|", skill, re.MULTILINE)))
     assert fields
     assert [each for each in fields if f'"{each}":' not in printed] == []
+
+
+def test_tools_count_times_from_the_end_of_a_file_and_name_the_nearest_namespace():
+    with in_process(REPO / "examples" / "incidents" / "too-few-gpus.jsonl") as agent:
+        for written, exact in (("10:15 UTC", "2026-03-02T10:15:00Z"), ("20 minutes ago", "20m")):
+            assert agent.ask("report", since=written)["since"] == agent.ask("report", since=exact)["since"]
+        notes = agent.ask("report", namespace="reserch")["notes"]
+    assert "namespace reserch is unknown; did you mean research?" in notes

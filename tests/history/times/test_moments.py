@@ -49,9 +49,7 @@ def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster
     assert resolve_moment(cluster, "-1d", may_precede=True) == (0, VIRTUAL_START_US - 22 * HOUR)
 
 
-@pytest.mark.parametrize(
-    "text", ["", "yesterday", "-2y", "-h", "2026-01-01", "2026-01-01T00:00:00", "1.5", "--2h"]
-)
+@pytest.mark.parametrize("text", ["", "soon", "-2y", "-h", "2026-01", "2026-01-01T00", "1.5", "--2h"])
 def test_malformed_point_in_time_raises_value_error(text: str, cluster: Cluster) -> None:
     with pytest.raises(ValueError, match=r"position \(120\)"):
         resolve_moment(cluster, text)
