@@ -11,6 +11,9 @@ from ganger.domain.kube.resources import CPU, MEMORY, PODS
 DEFAULT_SCHEDULER = "default-scheduler"
 """The scheduler of Pods that name none."""
 
+GANGER_SCHEDULER = "ganger"
+"""The name under which `ganger schedule` runs by default."""
+
 LEAST_ALLOCATED = "LeastAllocated"
 MOST_ALLOCATED = "MostAllocated"
 REQUESTED_TO_CAPACITY_RATIO = "RequestedToCapacityRatio"

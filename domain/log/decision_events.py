@@ -7,7 +7,7 @@ from typing import TypeAlias
 import msgspec
 
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, GpuPolicy
-from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile
+from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, GANGER_SCHEDULER, Profile
 from ganger.domain.kube.resources import Amount
 from ganger.domain.log.envelope import Fact
 from ganger.domain.log.object_events import ResourceClaimAdded
@@ -45,6 +45,12 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
         """The profile of `scheduler`, the default one for a name that is not configured."""
         configured = dict(zip(self.scheduler_names, self.profiles, strict=False))
         return configured.get(scheduler, DEFAULT_PROFILE)
+
+    def with_implied_names(self) -> "SchedulerConfigured":
+        """Return the settings of a simulated cluster: without a configuration, it also serves `ganger`."""
+        if self != SchedulerConfigured():
+            return self
+        return SchedulerConfigured(scheduler_names=(DEFAULT_SCHEDULER, GANGER_SCHEDULER))
 
     def for_scheduler(self, name: str) -> "SchedulerConfigured":
         """Return a configuration that covers a scheduler name: this one, or a copy of its first profile."""

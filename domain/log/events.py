@@ -112,3 +112,8 @@ def subjects_of_event(payload: Payload) -> tuple[str, ...]:
 def _pod_subjects(pod: str, group: str | None, node: str | None) -> tuple[str, ...]:
     own = (f"Pod/{pod}",) if group is None else (f"Pod/{pod}", f"PodGroup/{group}")
     return own if node is None else (f"Node/{node}", *own)
+
+
+def only_changes_group(updated: PodUpdated) -> bool:
+    """Return whether an event only moves a Pod to its group. No other event moves a simulated Pod."""
+    return updated == PodUpdated(key=updated.key, group=updated.group, node=updated.node)

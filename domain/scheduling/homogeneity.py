@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.log.events import FILTER_FAILED
+from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.state import State
@@ -47,7 +48,7 @@ def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault |
     Third-party gangs and those of Kubernetes 1.35 are exempt, except that in a real cluster all Pods of any
     gang must name the same scheduler.
     """
-    if state.schedules:
+    if has_rules_of_ganger_schedule(state, tree.group):
         first = members[0].spec.scheduler
         for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_members_in_order(state, tree)):
             if pod.spec.scheduler != first:

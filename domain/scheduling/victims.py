@@ -11,6 +11,7 @@ from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.budgets import DisruptionBudget, allowed_disruptions
+from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -78,7 +79,7 @@ def never_preempts(state: State, entity: Entity, pods: Iterable[Pod]) -> bool:
     root = state.group_of(entity.name)
     if root is not None and root.preemption_policy == "Never":
         return True
-    pods_decide = root is None or (root.foreign and bool(state.schedules))
+    pods_decide = root is None or (root.foreign and has_rules_of_ganger_schedule(state, root))
     return pods_decide and any(pod.spec.preemption_policy == "Never" for pod in pods)
 
 

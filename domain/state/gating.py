@@ -19,6 +19,8 @@ from ganger.domain.state.state import State
 GANG_NAME: Final = "pod-group.scheduling.sigs.k8s.io/name"
 GANG_MINIMUM: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
 """The two labels with which Pods declare a gang that has no object."""
+LABELS_SYSTEM: Final = "labels"
+"""The gang system of the PodGroup that stands for such a gang in the log."""
 
 _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _MINIMUM_RULE: Final = "must be a whole number of at least 1"
@@ -44,7 +46,7 @@ def gate_of_group(
     # 2. The tree has no root: the Pods declare an invalid size, or a group is missing or badly nested.
     if root is None or root.parent is not None:
         assert oldest.group is not None
-        if state.observed is not None and (
+        if (state.observed is not None or is_in_gang_of_its_label(oldest)) and (
             text := invalid_minimum_message(map(state.pods.__getitem__, waiting.pending))
         ):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
@@ -54,7 +56,7 @@ def gate_of_group(
     # 3. The gang requires a topology that ganger cannot honour.
     if text := topology_refusal_message(state, root):
         return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-    if state.schedules and state.other_schedulers_pods(root):
+    if has_rules_of_ganger_schedule(state, root) and state.other_schedulers_pods(root):
         return None  # no gate: the attempt fails, and reports that the Pods name different schedulers
     # 4. Too few Pods exist for a quorum.
     if not state.forest.has_quorum(root) and not has_minimum_with_followers(state, root):
@@ -71,7 +73,7 @@ def gate_of_group(
 
 def topology_refusal_message(state: State, root: Group) -> str:
     """Return why ganger cannot honour the topology that a group tree requires; empty if it can."""
-    if state.observed is None:
+    if state.observed is None and not is_simulated_labelled_gang(state, root):
         return ""
     leaves = (root,) if root.kind == POD_GROUP else state.forest.leaves(root.key)
     return next((each.refusal for each in leaves if each.refusal), "")
@@ -114,6 +116,30 @@ def _gate_for_scheduling_gates(pod: Pod) -> QueueGate:
 
 def _terminating_gate(pod: Pod) -> QueueGate:
     return QueueGate(Lane.GATED, OWN_PLUGIN, pod_skipped_text(pod.key))
+
+
+def gang_label_of(pod: Pod) -> str | None:
+    """Return the name of the gang in a Pod's labels; None if it has no such label."""
+    return dict(pod.labels).get(GANG_NAME)
+
+
+def is_in_gang_of_its_label(pod: Pod) -> bool:
+    """Return whether the group of a Pod, which need not exist, has the name in its gang label."""
+    name = (pod.group or "").partition("/")[2].removesuffix(f"@{LABELS_SYSTEM}")
+    return bool(name) and name == gang_label_of(pod)
+
+
+def is_simulated_labelled_gang(state: State, group: Group) -> bool:
+    """Return whether a group of a simulated cluster stands for the labels of its unfinished Pods."""
+    if state.observed is not None or not group.foreign or group.kind != POD_GROUP:
+        return False
+    members = state.members.get(group.key)
+    return members is not None and is_in_gang_of_its_label(state.pods[members.any_pod_key])
+
+
+def has_rules_of_ganger_schedule(state: State, root: Group) -> bool:
+    """Return whether a group is scheduled as in a real cluster, where that differs from kube-scheduler."""
+    return bool(state.schedules) or is_simulated_labelled_gang(state, root)
 
 
 def parse_gang_minimum(text: str) -> int | None:

@@ -216,7 +216,7 @@ def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: 
 
 
 def _apply_pod_change(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> None:
-    if state.observed is not None and updated.group != pod.group:
+    if updated.group != pod.group and (state.observed is not None or ev.only_changes_group(updated)):
         _move_pod_to_group(state, pod, updated.group, position, at)
     if _is_status_only_update(updated, pod) and updated.status is not UNSET:
         _apply_pod_status_report(state, pod, read_status(updated.status), position, at)

@@ -128,6 +128,8 @@ class LoggedObjects:
                 self.pods[payload.key] = LoggedPod(payload.key, group, payload.node, event.position, event.at)
                 self._update_pod(self.pods[payload.key], manifest)
             case ev.PodUpdated() if pod := self.pods.get(payload.key):
+                if ev.only_changes_group(payload):
+                    pod.group = payload.group and f"PodGroup/{payload.group}"
                 pod.node = payload.node or pod.node
                 pod.is_deleting |= payload.deletion is not None
                 self._update_pod(pod, manifest or {"status": manifest_in(event, "status")})

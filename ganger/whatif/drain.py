@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from msgspec import Raw
+from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
@@ -99,7 +99,9 @@ class Drain:
                 )
             job = f"PodGroup/{pod.group}" if pod.group else owning_job_of(metadata) or pod.subject
             self._evicted.append(DrainedPod(pod=pod.key, job=job, node=str(pod.node), replaced=replaced))
-        cluster.append([*batch.payloads, *again], actor=USER)
+        for added in again:
+            batch.add_event(added, json.decode(added.object))
+        cluster.append(batch.payloads, actor=USER)
         return True
 
     def outcome(self, *, is_final: bool) -> DrainOutcome:

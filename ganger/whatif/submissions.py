@@ -18,6 +18,7 @@ from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
 from ganger.domain.workloads.jobs.pods_of_jobs import MADE_FOR_ROLE, read_job_facts
 from ganger.domain.workloads.jobs.reader import JobReader, PodRole
@@ -241,6 +242,8 @@ def submit_job(
 
     `written` is the user's untrimmed manifest. `server` admits the Pods of such a job.
     """
+    if fork.state.observed is None:
+        _serve_schedulers_of_job(fork, ref)
     case = with_case_before_change(without, case_in_fork(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     findings = list(filter(needs_change_or_is_unknown, findings_of(case)))
@@ -292,6 +295,15 @@ def submit_job(
         blocked=created.blocked,
         dry_run=admitted,
     )
+
+
+def _serve_schedulers_of_job(fork: Fork, ref: Ref) -> None:
+    """Let a simulated cluster take `schedulerName: ganger` before the job's first Pod exists."""
+    batch = fork.cluster.new_batch()
+    for role in case_in_fork(fork, ref).job.missing:
+        batch.serve_scheduler(ManifestSection(role.template or {}).at("spec").fields.get("schedulerName"))
+    if batch.payloads:
+        fork.cluster.append(batch.payloads, actor=USER)
 
 
 def _restore_templates(

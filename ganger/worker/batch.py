@@ -1,21 +1,28 @@
 """The changes of one request: objects are admitted one after the other, and each sees the ones before it."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any, Generic, TypeVar
 
 import msgspec
 
 from ganger.domain.admission import admit
+from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
+from ganger.domain.admission.faults import forbidden_error
+from ganger.domain.admission.groups import is_derived_from_labels
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
+from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFacts
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, gang_label_of
+from ganger.domain.state.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
+from ganger.worker.batch_gangs import BatchGangs
 from ganger.worker.object_views import (
     as_admission_object,
     as_api_object,
@@ -28,6 +35,8 @@ from ganger.worker.object_views import (
 )
 
 Result = TypeVar("Result")
+
+_STANDS_FOR_LABELS = f"it stands for the labels {GANG_NAME} and {GANG_MINIMUM} of its Pods"
 
 
 class RequestOutcome(msgspec.Struct, frozen=True):
@@ -59,6 +68,8 @@ class Savepoint(msgspec.Struct, frozen=True):
 
     count: int
     done: dict[tuple[str, str], dict[str, Any] | None]
+    gang_changes: int
+    config: ev.SchedulerConfigured
 
 
 class ObjectRead(msgspec.Struct, frozen=True):
@@ -71,7 +82,8 @@ class ObjectRead(msgspec.Struct, frozen=True):
 class Batch:
     """Collects the events of one request. Reads show the State plus the changes made so far.
 
-    `manifest_at` reads the manifest at a position of the log; `now` is in microseconds.
+    `manifest_at` reads the manifest at a position of the log; `now` is in microseconds. In a simulated
+    cluster, a change of a Pod also changes the gang of its labels, unless `forms_gangs` is false.
     """
 
     def __init__(
@@ -81,6 +93,7 @@ class Batch:
         *,
         now: int,
         new_uid: Callable[[], str],
+        forms_gangs: bool = True,
     ) -> None:
         self.payloads: list[ev.Payload] = []
         self._state = state
@@ -90,13 +103,19 @@ class Batch:
         self._changed: dict[tuple[str, str], dict[str, Any] | None] = {}
         """The manifests that this batch has changed, by kind and key; None for a deleted object."""
         self._changed_classes: dict[str, None] = {}  # the PriorityClasses that were changed, in order
+        self._config = state.config
+        self._forms_gangs = forms_gangs and state.observed is None
+        self._manifest_of = partial(_manifest_of_record, manifest_at)
+        self._gangs = BatchGangs(state, self._manifest_of)
 
     def savepoint(self) -> Savepoint:
-        return Savepoint(len(self.payloads), dict(self._changed))
+        return Savepoint(len(self.payloads), dict(self._changed), self._gangs.savepoint(), self._config)
 
     def roll_back_to(self, mark: Savepoint) -> None:
         del self.payloads[mark.count :]
         self._changed = mark.done
+        self._config = mark.config
+        self._gangs.roll_back_to(mark.gang_changes)
 
     # Reads, for admission
 
@@ -191,12 +210,14 @@ class Batch:
 
     def create(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Admit a new object. Raises a Refused if it is not admitted."""
+        self._free_name_for_pod_group(manifest, namespace)
         return self._add_admitted_object(
             admit.create(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
 
     def replace(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an existing object. Raises a Refused if the change is not admitted."""
+        manifest = self._without_shown_group(manifest, namespace)
         return self._add_admitted_object(admit.update(self, manifest, namespace=namespace))
 
     def replace_status(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
@@ -205,6 +226,8 @@ class Batch:
 
     def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
+        manifest = self._without_shown_group(manifest, namespace)
+        self._free_name_for_pod_group(manifest, namespace)
         return self._add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
@@ -214,8 +237,9 @@ class Batch:
         from ganger.domain.admission.configuration.read import read_configuration  # slow, seldom needed
 
         read = read_configuration(document)
-        changed = read.config != self._state.config
+        changed = self._config not in (read.config, read.config.with_implied_names())
         if changed:
+            self._config = read.config
             self.payloads.append(read.config)
         return RequestOutcome(
             CONFIGURATION,
@@ -227,6 +251,8 @@ class Batch:
 
     def delete(self, kind: Kind, key: str, *, grace: int | None = None) -> RequestOutcome:
         """Delete an object as a user would, respecting finalizers and the grace period."""
+        if kind is POD_GROUP and (outcome := self._outcome_of_deleting_labelled_gang(key)) is not None:
+            return outcome
         return self._add_removal(delete(self, kind, key, now=self.now, grace=grace))
 
     def remove(self, kind: Kind, key: str) -> None:
@@ -240,11 +266,15 @@ class Batch:
     def set_pod_status(self, key: str, status: dict[str, Any]) -> None:
         """Set `phase` and `startTime` of a Pod, as the kubelet does."""
         pod = self._state.pods[key]
-        self.payloads.append(
-            ev.PodUpdated(key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical_json(status)))
+        event = ev.PodUpdated(
+            key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical_json(status))
         )
+        if status["phase"] in TERMINAL_PHASES and gang_label_of(pod):
+            self.add_event(event, {**self._manifest_of(pod), "status": status})
+        else:
+            self.payloads.append(event)
         if status["phase"] in TERMINAL_PHASES and pod.group in self._state.deleting_groups:
-            stored = as_admission_object(pod, self._manifest_at(pod.manifest))
+            stored = self._manifest_of(pod)
             self._changed["Pod", key] = {**stored, "status": status}
             self._finish_group_deletion(POD_GROUP, pod.group)
 
@@ -258,20 +288,100 @@ class Batch:
             self.remove(kind, key)
         elif manifest != self.get(kind.name, key):
             self._record_change(kind, key, manifest)
-            self.payloads.append(_added_or_updated_payload(kind, "Updated", key, manifest))
+            self.add_event(_added_or_updated_payload(kind, "Updated", key, manifest), manifest)
+
+    # Gangs of the two labels, and the scheduler `ganger`
+
+    def add_event(self, event: ev.Payload, manifest: Mapping[str, Any]) -> None:
+        """Add the event of an object, and what follows for its gang. `manifest` is its last state."""
+        if isinstance(event, ev.PodAdded) and event.node is None:
+            self.serve_scheduler(manifest["spec"].get("schedulerName"))
+        if self._forms_gangs:
+            self._add_gang_events(self._gangs.with_gang_events(event, manifest))
+        else:
+            self.payloads.append(event)
+
+    def serve_scheduler(self, name: str | None) -> None:
+        """Log that a simulated cluster without a configuration serves `ganger`, if that is `name`.
+
+        As an event, this leaves the logs of releases that ignored such Pods as they were.
+        """
+        if name != GANGER_SCHEDULER or self._state.observed is not None:
+            return
+        if (config := self._config.with_implied_names()) != self._config:
+            self._config = config
+            self.payloads.append(config)
+
+    def catch_up_on_pod(self, key: str) -> None:
+        """Add the events that the log lacks for the gang and the scheduler of an existing Pod."""
+        if self._forms_gangs:
+            self.serve_scheduler(self._state.pods[key].spec.scheduler)
+            self._add_gang_events(self._gangs.missing_events(key))
+
+    def is_labelled_gang(self, key: str) -> bool:
+        """Whether the PodGroup with this key exists, and follows the labels of its Pods."""
+        group = self.get(POD_GROUP.name, key) if self._forms_gangs else None
+        return group is not None and is_derived_from_labels(group)
+
+    def _add_gang_events(self, events: Iterable[ev.Payload]) -> None:
+        for event in events:
+            self.payloads.append(event)
+            if isinstance(event, ev.PodGroupDeleted):
+                self._record_change(POD_GROUP, event.key, None)
+            elif (
+                isinstance(event, ev.PodGroupAdded | ev.PodGroupUpdated) and event.object is not msgspec.UNSET
+            ):
+                self._record_change(POD_GROUP, event.key, msgspec.json.decode(event.object))
+
+    def _free_name_for_pod_group(self, manifest: Mapping[str, Any], namespace: str | None) -> None:
+        """Rename a labelled gang if `manifest` is another PodGroup with its name, and no edit of it."""
+        key = _key_if_of_kind(POD_GROUP, manifest, namespace)
+        if key is None or not self.is_labelled_gang(key):
+            return
+        stored = self.get(POD_GROUP.name, key)
+        if stored is not None and manifest["metadata"].get("uid") != stored["metadata"]["uid"]:
+            self._add_gang_events(self._gangs.free_key(key))
+
+    def _without_shown_group(self, manifest: dict[str, Any], namespace: str | None) -> dict[str, Any]:
+        """Drop the `schedulingGroup` that a Pod of a labelled gang is shown with, but does not have."""
+        pod = self._state.pods.get(_key_if_of_kind(POD, manifest, namespace) or "")
+        if pod is None or not self._forms_gangs or not gang_label_of(pod):
+            return manifest
+        match manifest.get("spec"):
+            case {"schedulingGroup": {"podGroupName": name}, **spec} if (
+                f"{pod.namespace}/{name}" == pod.group
+            ):
+                return manifest if _pod_group_key(self._manifest_of(pod)) else {**manifest, "spec": spec}
+            case _:
+                return manifest
+
+    def _outcome_of_deleting_labelled_gang(self, key: str) -> RequestOutcome | None:
+        """Answer the deletion of a PodGroup that goes with its last Pod anyway; None for other groups."""
+        group = self.get(POD_GROUP.name, key)
+        if group is not None and self.is_labelled_gang(key):
+            warning = f"the PodGroup stays until its Pods are deleted: {_STANDS_FOR_LABELS}"
+            return RequestOutcome(POD_GROUP, key, "terminating", dict(group), (warning,))
+        before = self._state.groups.get(key)
+        if group is None and before is not None and is_derived_from_labels(self._manifest_of(before)):
+            return RequestOutcome(POD_GROUP, key, "deleted", None)
+        return None
+
+    # Admitted changes become events
 
     def _add_admitted_object(self, admitted: admit.Admitted) -> RequestOutcome:
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._add_removal(Removal(kind=kind, key=key, object=None))
         if admitted.change != "unchanged":
+            if kind is POD_GROUP and self.is_labelled_gang(key):
+                raise forbidden_error(kind, key.partition("/")[2], f"{_STANDS_FOR_LABELS}: change the labels")
             # The PodGroups that the object needs come first in the log, so that a replay finds them.
             for group in list(_pod_groups_to_apply(self, kind, admitted.object)):
                 self.apply(group, namespace=None)
             known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
             self._record_change(kind, key, admitted.object)
-            self.payloads.append(_added_or_updated_payload(kind, suffix, key, admitted.object))
+            self.add_event(_added_or_updated_payload(kind, suffix, key, admitted.object), admitted.object)
             if kind is POD:
                 self._finish_deleting_group_of(admitted.object)
         return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
@@ -279,13 +389,12 @@ class Batch:
     def _add_removal(self, removal: Removal) -> RequestOutcome:
         """Add the events for a deletion. The object stays terminating if `removal` still has a manifest."""
         kind, key = removal.kind, removal.key
-        before = self.get(kind.name, key)
-        assert before is not None
-        if kind is POD:
-            before = self.with_scheduling_group(key, before)
+        stored = self.get(kind.name, key)
+        assert stored is not None
+        before = self.with_scheduling_group(key, stored) if kind is POD else stored
         if removal.object is not None:
             if removal.changed:
-                self.payloads.append(self._terminating_payload(removal, before))
+                self.add_event(self._terminating_payload(removal, before), removal.object)
             self._record_change(kind, key, removal.object)
             return RequestOutcome(kind, key, "terminating", removal.object)
         # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
@@ -293,7 +402,7 @@ class Batch:
         for name in _templates_by_generated_group(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record_change(kind, key, None)
-        self.payloads.append(_deleted_payload(kind, key, before))
+        self.add_event(_deleted_payload(kind, key, before), stored)
         if kind is POD:
             self._finish_deleting_group_of(before)
         elif kind in (POD_GROUP, COMPOSITE_POD_GROUP):
@@ -343,6 +452,21 @@ class Batch:
             removal = finish_group_deletion(self, kind, key)
             if removal is not None:
                 self._add_removal(removal)
+
+
+def _manifest_of_record(
+    manifest_at: Callable[[int], Mapping[str, Any]], record: Pod | Group
+) -> Mapping[str, Any]:
+    return as_admission_object(record, manifest_at(record.manifest))
+
+
+def _key_if_of_kind(kind: Kind, manifest: Mapping[str, Any], namespace: str | None) -> str | None:
+    """Return the key in a manifest that is not validated yet; None if it has another kind, or no name."""
+    match manifest:
+        case {"kind": kind.name, "metadata": {"name": str(name)} as metadata}:
+            return f"{metadata.get('namespace') or namespace or DEFAULT_NAMESPACE}/{name}"
+        case _:
+            return None
 
 
 def _is_active_member(pod: Mapping[str, Any], group: str) -> bool:

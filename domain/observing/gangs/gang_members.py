@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
-from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER, GANGER_SCHEDULER
 from ganger.domain.observing.gangs.leaders import Leader, to_leader
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
@@ -20,7 +20,7 @@ from ganger.domain.workloads.trimming.required_topologies import (
 )
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
-_ASSUMED_SCHEDULER: Final = "ganger"
+_ASSUMED_SCHEDULER: Final = GANGER_SCHEDULER
 """The scheduler name assumed for a record or a dump, which has none but must give the same answers."""
 
 
@@ -167,6 +167,9 @@ class GangMembers:
     def is_from_earlier_run(self, pod: str) -> bool:
         return pod in self._left
 
+    def mark_as_from_earlier_run(self, pod: str) -> None:
+        self._left[pod] = True
+
     def put(self, pod: str, member: GangMember | None) -> list[str]:
         """Store a Pod's gang membership (None removes it); return the groups that must be recomputed."""
         before = self._members.get(pod)
@@ -225,7 +228,7 @@ class GangMembers:
         )
         for pod in leavers:
             self._remove(pod, self._members[pod])
-            self._left[pod] = True
+            self.mark_as_from_earlier_run(pod)
         return leavers
 
     def _is_from_newer_job(self, new: GangMember, old: GangMember) -> bool:

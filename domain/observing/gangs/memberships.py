@@ -85,6 +85,10 @@ class Memberships:
         """Register a native Kubernetes group. The caller must first move any other gang off its key."""
         self._systems[key] = KUBERNETES
 
+    def restore_log_key(self, system: str, gang: str, key: str) -> None:
+        """Let the next `add_gang` use the key that a gang already has in the log."""
+        self._keys[GangRef(system, gang)] = key
+
     def add_gang(self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None) -> str:
         """Register a gang of another system, and return its key in the log."""
         key = self.log_key_for(system, gang)

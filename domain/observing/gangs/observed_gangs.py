@@ -117,6 +117,34 @@ class ObservedGangs:
     def root_group_of(self, system: str, key: str) -> TranslatedGroup:
         return self._gangs[system, key].groups[0]
 
+    # Resuming from a log, where there is no journal
+
+    def resume_other_group(self, system: str, key: str) -> None:
+        """Record that a group which is not tracked here has this key."""
+        self._members.add_gang(system, key)
+
+    def resume_gang(self, system: str, observed: ObservedGang, key: str, priority: int) -> None:
+        """Record a gang without subgroups, which has `key` and `priority` in the log."""
+        self._members.restore_log_key(system, observed.metadata.key, key)
+        self._register_gang(system, observed)
+        self._priorities[key] = priority
+
+    def resume_pod(self, pod: TrimmedPod, group: str | None) -> None:
+        """Record a Pod that the log has in `group`. None means that it belongs to an earlier run."""
+        key = pod.metadata.key
+        if group is None:
+            self._terms.members.mark_as_from_earlier_run(key)
+            return
+        self._members.add_pod(key, gang_refs_of(pod))
+        self._present.put(key, to_present_pod(group, pod))
+        self._terms.put_pod(key, pod, group, self._schedules())
+
+    def update_resumed_gang(self, group: str) -> Iterator[Payload]:
+        """Yield the events that the log lacks for a resumed gang, as after an eviction."""
+        yield from self._update_gang_priority(group)
+        if self._terms.members.has_pending_member(group):
+            yield from self._recompute_groups([group])
+
     # Pods and jobs
 
     def put_daemon_without_gang(self, key: str, pod: TrimmedPod) -> bool:
@@ -315,7 +343,7 @@ class ObservedGangs:
 
     def put_group(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         if self._members.gang_system_of(key) != KUBERNETES:
-            yield from self._free_key_for_native_group(key)
+            yield from self.free_key_for_native_group(key)
         if kind is POD_GROUP:
             yield from self._log_native_pod_group(key, uid, body)
             yield from self._regroup_early_pods(self._defaults.put_group(key, bytes(body)))
@@ -382,11 +410,22 @@ class ObservedGangs:
                 self._objects.validate_manifest(
                     made.kind, made.key, msgspec.Raw(canonical_json(made.manifest))
                 )
+        groups = self._register_gang(system, observed)
+        if before is not None:
+            yield from self._drop_groups(before.groups, but=groups)
+        yield from self._log_groups_of_gang(self._gangs[system, metadata.key])
+        names = [f"{metadata.namespace}/{each.name}" for each in gang.subgroups]
+        yield from self._move_pods_to_groups(
+            self._members.pods_referring_to((metadata.key, *gang.owners, *names))
+        )
+
+    def _register_gang(self, system: str, observed: ObservedGang) -> list[TranslatedGroup]:
+        """Record a gang, and return the groups that represent it."""
+        metadata, gang = observed.metadata, observed.gang
         namespace, members = metadata.namespace, self._members
-        names = [f"{namespace}/{each.name}" for each in gang.subgroups]
         members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
-        for name in names:
-            members.add_gang(system, name)
+        for each in gang.subgroups:
+            members.add_gang(system, f"{namespace}/{each.name}")
         groups = to_native_groups(
             system,
             metadata,
@@ -397,10 +436,7 @@ class ObservedGangs:
         self._gangs[system, metadata.key] = observed._replace(groups=groups)
         for group in groups:
             self._gang_with[group.key] = system, metadata.key
-        if before is not None:
-            yield from self._drop_groups(before.groups, but=groups)
-        yield from self._log_groups_of_gang(self._gangs[system, metadata.key])
-        yield from self._move_pods_to_groups(members.pods_referring_to((metadata.key, *gang.owners, *names)))
+        return groups
 
     def _log_groups_of_gang(self, gang: ObservedGang) -> Iterator[Payload]:
         """Yield the events for the groups of `gang`, with their current priority, minimum and topology.
@@ -447,7 +483,7 @@ class ObservedGangs:
                 self._priorities.pop(group.key)
                 self._gang_with.pop(group.key)
 
-    def _free_key_for_native_group(self, key: str) -> Iterator[Payload]:
+    def free_key_for_native_group(self, key: str) -> Iterator[Payload]:
         """Register `key` for a native Kubernetes group, renaming any third-party gang that uses it."""
         named = self._gang_with.get(key)
         gang = None if named is None else self._gangs[named]
@@ -462,11 +498,14 @@ class ObservedGangs:
     def _track_pod_and_gang_priority(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
         """Record a live Pod (None if gone), and set its gang's priority to that of its highest live Pod."""
         for group in self._present.put(key, pod):
-            priorities = {each.priority for each in self._present.in_group(group)}
-            if priorities and self._priorities.get(group) != max(priorities):
-                yield from self._set_gang_priority(group, max(priorities))
-            elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:
-                yield from self._log_groups_of_gang(self._gangs[named])  # another subgroup may decide now
+            yield from self._update_gang_priority(group)
+
+    def _update_gang_priority(self, group: str) -> Iterator[Payload]:
+        priorities = {each.priority for each in self._present.in_group(group)}
+        if priorities and self._priorities.get(group) != max(priorities):
+            yield from self._set_gang_priority(group, max(priorities))
+        elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:
+            yield from self._log_groups_of_gang(self._gangs[named])  # another subgroup may decide now
 
     def _set_gang_priority(self, group: str, priority: int) -> Iterator[Payload]:
         if self._members.gang_system_of(group) == KUBERNETES:

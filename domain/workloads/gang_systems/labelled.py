@@ -1,6 +1,6 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
-from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, parse_gang_minimum
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, LABELS_SYSTEM, parse_gang_minimum
 from ganger.domain.workloads.gang_systems.adapter import ForeignGang, GangSystemAdapter
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
@@ -8,7 +8,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 class PodLabelGangAdapter(GangSystemAdapter):
     """Reads gangs whose Pods share a name in a label. kube-scheduler starts them one by one."""
 
-    system = "labels"
+    system = LABELS_SYSTEM
     schedules = False
 
     def gang_name_of(self, pod: TrimmedPod) -> str | None:

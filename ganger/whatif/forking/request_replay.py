@@ -10,6 +10,7 @@ from typing import Any, TypeVar, assert_never
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain.admission.groups import is_derived_from_labels
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
 from ganger.domain.log import events as ev
@@ -81,14 +82,17 @@ def _request_events(log: EventLog, after: int, until: int) -> Iterator[StoredEve
 
 def _add_request_to_batch(batch: Batch, state: State, payload: Payload) -> bool:
     """Add the request in `payload` to `batch`; return False if `state` does not allow it."""
+    if state.observed is None and _follows_from_gang_labels(batch, payload):
+        return True  # the fork derives its own
     match payload:
         case ev.SchedulerConfigured():
             batch.payloads.append(payload)
             return True
         case ev.PodAdded() | ev.Added():
-            if record_of(state, ev.kind_of(payload), payload.key) is not None:
+            renames_gang = isinstance(payload, ev.PodGroupAdded) and batch.is_labelled_gang(payload.key)
+            if record_of(state, ev.kind_of(payload), payload.key) is not None and not renames_gang:
                 return False
-            batch.payloads.append(payload)
+            batch.add_event(payload, msgspec.json.decode(payload.object))
             return True
         case ev.PodUpdated() | ev.Updated() if payload.deletion is not None:
             return _replay_deletion(batch, state, payload, payload.deletion.grace)
@@ -115,6 +119,19 @@ def _add_request_to_batch(batch: Batch, state: State, payload: Payload) -> bool:
             return False  # decided or observed in another cluster, not requested
         case unknown:
             assert_never(unknown)
+
+
+def _follows_from_gang_labels(batch: Batch, payload: Payload) -> bool:
+    """Return whether ganger has added an event to a request, for the gang that Pods declare by labels."""
+    match payload:
+        case ev.PodGroupAdded() | ev.PodGroupUpdated() if payload.object is not UNSET:
+            return is_derived_from_labels(msgspec.json.decode(payload.object))
+        case ev.PodGroupDeleted():
+            return batch.is_labelled_gang(payload.key)
+        case ev.PodUpdated():
+            return ev.only_changes_group(payload)
+        case _:
+            return False
 
 
 def _replay_deletion(
@@ -147,7 +164,7 @@ def replay_pod_update(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdat
     if node is not None:
         manifest["spec"]["nodeName"] = node
     changed = msgspec.structs.replace(updated, node=node, object=msgspec.Raw(canonical_json(manifest)))
-    batch.payloads.append(changed)
+    batch.add_event(changed, manifest)
     return True
 
 

@@ -13,6 +13,7 @@ from ganger.domain.kube.label_difference import find_unmet_node_labels
 from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.state.gating import has_rules_of_ganger_schedule
 from ganger.domain.state.objects import Group
 from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
@@ -61,7 +62,8 @@ def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tu
             recreated = context.recreate_entity_edit(partial(_drop_group_constraints, group))
             as_it_was = context.recreate_entity_edit(leave_unchanged)
             if recreated is not None and as_it_was is not None:
-                is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
+                # There may be no such object.
+                is_made = group.foreign and has_rules_of_ganger_schedule(context.state, group)
                 what = "the job" if is_made else f"{group.kind} {group.key}{_pods_or_tree_clause(context)}"
                 if group.foreign and not is_made and len(context.groups) > 1:
                     root = context.groups[0]

@@ -234,7 +234,8 @@ class Trial:
     def new_batch(self) -> "Batch":
         from ganger.worker.batch import Batch
 
-        return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid)
+        # As in a recorded cluster, an edit of the group of a labelled gang stands for an edit of the labels.
+        return Batch(self.state, self.manifest_at, now=self.now, new_uid=self.new_uid, forms_gangs=False)
 
     def new_uid(self) -> str:
         self._uids += 1

@@ -14,11 +14,13 @@ from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
 from ganger.worker.controllers.controller import Controller
 from ganger.worker.controllers.detacher import Detacher
 from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
+from ganger.worker.controllers.labelled_gangs import LabelledGangController
 from ganger.worker.controllers.persistent_volumes import PersistentVolumeController
 from ganger.worker.controllers.provisioner import Provisioner
 from ganger.worker.controllers.volume_claims import VolumeClaimController
 
 CONTROLLERS: tuple[type[Controller], ...] = (
+    LabelledGangController,
     ClaimRelease,
     ClaimsFromTemplates,
     EphemeralVolumeController,

@@ -1,0 +1,66 @@
+"""The commands on a simulated cluster whose Pods declare gangs by the two labels."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from ganger.testing.manifests import node, pod
+from support.real_cluster.cluster import gang_labels
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+OLD_LOG = str(ROOT / "tests/data/ignored_labels/c5d04ca0.jsonl")
+"""Written by a release that ignored the labels. It has bound 3 of the 4 Pods of `ring`, and has left the Pods
+of `named` to another scheduler. It has not yet tried the 2 Pods of `late`, of which 1 fits."""
+
+RING = [
+    pod(f"ring-{index}", gpu=1, labels=gang_labels("ring", 4), schedulerName="ganger") for index in range(4)
+]
+
+
+def saved(*objects):
+    Path("objects.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return "objects.json"
+
+
+def run(ganger, *objects):
+    """Apply the objects, let the cluster settle, and return the names of the bound Pods."""
+    if objects:
+        assert ganger("apply", "-f", saved(*objects)).code == 0
+    ganger("run", "--until-settled", "--virtual-time")
+    assert ganger("replay").code == 0
+    pods = json.loads(ganger("get", "pods", "-o", "json").out)["items"]
+    return [each["metadata"]["name"] for each in pods if "nodeName" in each["spec"]]
+
+
+def test_the_remedy_of_why_starts_the_gang(ganger):
+    assert run(ganger, node("a", gpu=3), *RING) == []
+    assert "lower the label min-available of its Pods from 4 to 3" in ganger("why", "ring").out
+    lowered = [each | {"metadata": each["metadata"] | {"labels": gang_labels("ring", 3)}} for each in RING]
+    assert len(run(ganger, *lowered)) == 3
+
+
+@pytest.mark.parametrize(("gpus", "status"), [(3, "0/4 running"), (4, "Scheduled")])
+def test_whatif_forms_the_gang_of_pods_and_of_a_job(ganger, gpus, status):
+    run(ganger, node("a", gpu=gpus))
+    assert status in ganger("whatif", "-f", saved(*RING)).out
+    assert ganger("whatif", "-f", str(ROOT / "examples/gang-job.yaml")).code == (gpus < 4)
+
+
+def test_a_fork_of_the_past_forms_the_gang_again(ganger):
+    run(ganger, node("a", gpu=3))
+    run(ganger, *RING)
+    out = ganger("whatif", "--at", "1", "-f", saved(node("b", gpu=1))).out
+    assert "at position 1 " in out
+    assert "0/4 running" in out
+    assert "Scheduled" in out
+
+
+def test_an_old_log_replays_and_its_gangs_form_when_it_is_continued(ganger):
+    assert ganger("replay", OLD_LOG).code == 0
+    assert ganger("log", "import", OLD_LOG).code == 0
+    assert json.loads(ganger("get", "podgroups", "-o", "json").out)["items"] == []
+    assert run(ganger) == ["named-0", "named-1", "ring-0", "ring-1", "ring-2"]
+    assert len(run(ganger, node("b", gpu=1))) == 8
