@@ -17,7 +17,7 @@ from ganger.domain.findings.shortage import (
     Unit,
 )
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair
-from ganger.domain.kube.resources import PODS
+from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
 
 _MAX_TRAITS: Final = 4
@@ -123,6 +123,8 @@ def _oversized_text(row: ShortageRow, where: str) -> str:
     per_pod = " per Pod" if row.needed > 1 else ""
     kind = _with_selector(row) or ("" if row.resource in row.gpus else _with_gpus(row))
     node = f"node{kind}{where}"
+    if not row.largest and row.resource == PODS:
+        return f"1 Pod slot{per_pod}, and {POD_LIMIT_FIELD} is missing or 0 on every {node}"
     if not row.largest:
         return f"{_amount_text(row.resource, request)}{per_pod}, and no {node} has any"
     if request > row.largest:

@@ -9,6 +9,7 @@ from typing import Any, TypeAlias
 from ganger.domain.kube.quantities import Number, canonical_quantity, to_milli
 
 PODS = "pods"
+POD_LIMIT_FIELD = "status.allocatable.pods"
 GPU_DEVICES = "GPU devices"
 """No resource of Kubernetes: the policy `gpu` counts the GPUs of DRA drivers under this name."""
 CPU = "cpu"

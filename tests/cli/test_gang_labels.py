@@ -46,7 +46,7 @@ def test_the_remedy_of_why_starts_the_gang(ganger):
 def test_whatif_forms_the_gang_of_pods_and_of_a_job(ganger, gpus, status):
     run(ganger, node("a", gpu=gpus))
     assert status in ganger("whatif", "-f", saved(*RING)).out
-    assert ganger("whatif", "-f", str(ROOT / "examples/gang-job.yaml")).code == (gpus < 4)
+    assert ganger("whatif", "--require-start", "-f", str(ROOT / "examples/gang-job.yaml")).code == (gpus < 4)
 
 
 def test_a_fork_of_the_past_forms_the_gang_again(ganger):

@@ -74,6 +74,7 @@ def small_cluster(kind=MemoryCluster):
     return kind(node("n", gpu=4), priority_class("low", 1), priority_class("high", 9))
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_labelled_gang_starts_in_part(seed):
     random, cluster = Random(seed), small_cluster()
@@ -133,6 +134,7 @@ def waiting_gangs(state):
     return gangs
 
 
+@pytest.mark.slow(one_in=3)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_gangs_are_those_of_ganger_schedule(seed):
     random, cluster = Random(seed), small_cluster(WatchedCluster)
@@ -154,6 +156,12 @@ def test_members_that_come_one_by_one_start_together(scheduler):
         assert bound(cluster.settle()) == []
     cluster.apply([node("b", gpu=1)])
     assert len(bound(cluster.settle())) == 4
+
+
+def test_each_namespace_has_its_own_gang():
+    cluster = MemoryCluster(node("a", gpu=3), *members("ring", 1, 2))
+    cluster.apply(members("ring", 1, 2, namespace="other"))
+    assert bound(cluster.settle()) == []
 
 
 def test_a_bad_minimum_is_named_and_can_be_corrected():

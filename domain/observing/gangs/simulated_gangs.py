@@ -17,7 +17,6 @@ from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodUpdated
-from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.observing.gangs.gang_members import owner_and_uid_of
 from ganger.domain.observing.gangs.memberships import KUBERNETES, suffixed_gang_key
 from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedGangs
@@ -87,7 +86,7 @@ class SimulatedGangs:
             yield from self._resume_gang_named(key, gang_label_of(pod))
 
     def _resume_gang_named(self, pod_key: str, label: str | None) -> Iterable[Payload]:
-        return self._resume_gang(_gang_key(pod_key, label)) if label else ()
+        return self._resume_gang(f"{pod_key.partition('/')[0]}/{label}") if label else ()
 
     def _resume_gang(self, gang: str) -> Iterator[Payload]:
         if gang in self._resumed:
@@ -163,7 +162,10 @@ class SimulatedGangs:
         before = dict(read)
         read.clear()
         pods = []
-        for record in self._pods_by_gang.get(gang, ()):
+        namespace, _, label = gang.partition("/")
+        for record in self._pods_by_label.get(label, ()):
+            if record.namespace != namespace:
+                continue
             revision, pod = before.get(record.key, (0, None))
             if pod is None or revision != record.revision:
                 pod = decode_as(dict(self._manifest_of(record)), TrimmedPod)
@@ -173,16 +175,12 @@ class SimulatedGangs:
         return pods
 
     @cached_property
-    def _pods_by_gang(self) -> dict[str, list[Pod]]:
+    def _pods_by_label(self) -> dict[str, list[Pod]]:
         pods: dict[str, list[Pod]] = {}
         for pod in self._state.pods.values():
             if label := gang_label_of(pod):
-                pods.setdefault(_gang_key(pod.key, label), []).append(pod)
+                pods.setdefault(label, []).append(pod)
         return pods
-
-
-def _gang_key(pod_key: str, label: str) -> str:
-    return f"{pod_key.partition('/')[0]}/{sanitize_name(label)}"
 
 
 def _as_first_observed(

@@ -31,6 +31,7 @@ from ganger.why.counterfactuals.lower_minimum import search_lower_minimum
 from ganger.why.counterfactuals.member_order import search_member_reordering, search_siblings_lean_setting
 from ganger.why.counterfactuals.more_nodes import search_more_nodes
 from ganger.why.counterfactuals.node_labels import search_node_labels
+from ganger.why.counterfactuals.pod_limits import search_missing_pod_limits
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies
 from ganger.why.counterfactuals.smaller_requests import search_lower_requests
@@ -45,6 +46,7 @@ _CHEAP_SEARCHES: tuple[Finder, ...] = (
     search_missing_pods,
     search_nodes_to_uncordon,
     search_node_repairs,
+    search_missing_pod_limits,
     search_taint_rule_deletions,
     search_tolerations,
     search_node_labels,
@@ -97,6 +99,7 @@ _ENOUGH_CHANGES = 4
 _AFTER_UNGATING: tuple[Finder, ...] = (
     search_nodes_to_uncordon,
     search_node_repairs,
+    search_missing_pod_limits,
     search_taint_rule_deletions,
     search_more_nodes,
     search_job_deletions,

@@ -7,6 +7,7 @@ from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.why.counterfactuals.pod_limits import pod_limit_remedy
 from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 
 _MAX_SHAPES = 4
@@ -17,6 +18,10 @@ def advice_for_max_pods(case: Case, finding: Finding) -> list[Remedy]:
 
     It is untested: IP addresses may limit maxPods, and only a user knows which Pods can go.
     """
+    if finding.never and (missing := pod_limit_remedy(case.state)) is not None and _lacks_pod_slots(case):
+        parts = (part for each in finding.remedies for part in each.parts or (each,))
+        is_advised = any(part.kind is missing.kind for part in parts)
+        return [] if is_advised else [missing]
     if case.state.observed is None or not _lacks_pod_slots(case):
         return []
     more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"

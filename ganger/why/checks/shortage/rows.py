@@ -13,6 +13,7 @@ from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
 from ganger.domain.kube.node_selectors import term_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount_pair
+from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Rows
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
@@ -172,7 +173,10 @@ class RowMaker:
                 most = int(amounts[small].max())
                 limit = "only" if amounts[small].min() == most else "at most"
                 amount = f"{limit} {format_amount_pair(resource, most, request)[0]}" if most else "no"
-                yield NodesWithTrait(self._names(small), "has", f"{amount} {resource} {remark}")
+                trait = f"{amount} {resource} {remark}"
+                if (resource, remark) == (PODS, "allocatable"):
+                    trait = f"no Pod slots: {POD_LIMIT_FIELD} is missing or 0"
+                yield NodesWithTrait(self._names(small), "has", trait)
 
     def _nodes_with_unhealthy_devices(self, resource: str, nodes: Mask) -> Iterator[NodesWithTrait]:
         """Yield those of `nodes` that would have enough of `resource` if all their devices were healthy."""
