@@ -58,9 +58,18 @@ def test_a_fork_of_the_past_forms_the_gang_again(ganger):
     assert "Scheduled" in out
 
 
+def test_whatif_does_not_list_a_deleted_member_as_a_job(ganger):
+    spare = pod("spare", gpu=1, labels=gang_labels("ring", 4), schedulerName="ganger")
+    assert len(run(ganger, node("a", gpu=4), *RING, spare)) == 4
+    out = ganger("whatif", "--delete", "pod/ring-0").out
+    assert "\nPodGroup/default/ring" in out
+    assert "\nPod/" not in out
+
+
 def test_an_old_log_replays_and_its_gangs_form_when_it_is_continued(ganger):
     assert ganger("replay", OLD_LOG).code == 0
     assert ganger("log", "import", OLD_LOG).code == 0
     assert json.loads(ganger("get", "podgroups", "-o", "json").out)["items"] == []
+    assert "`ganger run`" in ganger("why", "named-0").out
     assert run(ganger) == ["named-0", "named-1", "ring-0", "ring-1", "ring-2"]
     assert len(run(ganger, node("b", gpu=1))) == 8

@@ -35,6 +35,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
     Setback,
     Updated,
+    only_changes_group,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -102,6 +103,8 @@ class OutcomeTracker:
         self._nodes: dict[str, dict[str, str]] = {}
         self._evicted: dict[str, list[Victim]] = {}
         self._orphaned: dict[str, list[Orphan]] = {}
+        self._former_members: set[str] = set()
+        """The Pods that have left their gang to a new run. They are no jobs of their own."""
         self._left: dict[str, str] = {}
         """The nodes that were deleted, by the Pods that are still on them."""
         self._touched: set[str] = set()
@@ -157,7 +160,12 @@ class OutcomeTracker:
     def _record_events(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
             match event.payload:
+                case PodUpdated(group=None, node=str()) as moved if only_changes_group(moved):
+                    self._former_members.add(moved.key)
+                case PodUpdated(key=key) | PodDeleted(key=key) if key in self._former_members:
+                    self._left.pop(key, None)
                 case PodAdded() as added:
+                    self._former_members.discard(added.key)
                     self._record_wait_start(_entity_name(added.group, added.key), event.at)
                 case PodUpdated() | PodDeleted() as changed:
                     entity = self._mark_entity_touched(changed.group, changed.key)

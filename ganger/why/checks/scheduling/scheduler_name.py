@@ -86,11 +86,17 @@ class AbsentSchedulerCheck(Check):
             if spec.get("schedulerName", DEFAULT_SCHEDULER) == name:
                 spec["schedulerName"] = other
 
+        if state.observed is not None:
+            start = f"install or start the scheduler {name}"
+        elif name in state.config.with_implied_names().scheduler_names:  # a log of an older release
+            start = f"continue the cluster with `ganger run`, which now takes schedulerName {name}"
+        else:
+            start = f"add a profile with schedulerName {name} by `ganger config set`"
         remedies = (
             change_pod_spec_remedy(
                 case, Fix.CHANGE_SCHEDULER, f"with schedulerName {other}", pods, set_scheduler_name
             ),
-            *untested_remedy(Fix.START_SCHEDULER, f"install or start the scheduler {name}"),
+            *untested_remedy(Fix.START_SCHEDULER, start),
         )
         return Finding(
             code=self.codes[0],
