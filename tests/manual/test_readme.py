@@ -53,6 +53,11 @@ def run(script: str, folder: Path, venv: Path) -> subprocess.CompletedProcess[st
     )
 
 
+def _free_port() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return str(free.getsockname()[1])
+
+
 @pytest.mark.parametrize("line", SHOWN, ids=lambda line: line.split()[2])
 def test_readme_output_blocks_match_actual_command_output(
     line: str, tmp_path: Path, venv: Path, golden_block: GoldenBlock
@@ -64,29 +69,36 @@ def test_readme_output_blocks_match_actual_command_output(
 
 
 @pytest.mark.slow
-def test_readme_audit_snippet_prints_the_rejection_that_it_shows(tmp_path: Path, venv: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = str(free.getsockname()[1])
+def test_readme_audit_snippet_prints_the_wait_that_it_shows(tmp_path: Path, venv: Path) -> None:
+    port = _free_port()
     # A fork would not get the signal that the shell sends to its stand-in.
     done = run(f"PATH={venv}/bin:$PATH\n{AUDIT.replace('8470', port)}kill $!; wait $!", tmp_path, venv)
 
     assert done.returncode == 0, done.stderr
-    (rejection,) = json.loads(done.stdout)["items"]
-    (shown,) = re.findall(r"(?s)```json\n(.*?)```", TEXT)
-    assert json.loads(shown).items() <= rejection.items()
-    assert rejection["reasons"] == ["Insufficient nvidia.com/gpu"]
-    assert len(AUDIT.splitlines()) == 2
+    wait = json.loads(done.stdout)["items"][-1]
+    (shown,) = map(json.loads, re.findall(r"(?s)```json\n(.*?)```", TEXT))
+    assert shown.items() <= wait.items()
+    assert wait["type"] == "GroupAttempted"
+
+
+@pytest.mark.slow
+def test_readme_ui_command_serves_its_file(tmp_path: Path, venv: Path) -> None:
+    (command,) = re.findall(r"`(ganger ui.*?)`", TEXT)
+    port = _free_port()
+    fetch = f"curl -s --retry 9 --retry-connrefused localhost:{port}/ui"
+    script = f"PATH={venv}/bin:$PATH\n{command} --no-browser --port {port} &\n{fetch}; kill $!; wait $!"
+
+    assert "nightly" in run(script, tmp_path, venv).stdout
 
 
 @pytest.mark.slow
 def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path) -> None:
-    """`venv` stands in for the one that the first line installs. CI runs the script with fewer examples."""
-    _, test = STATEFUL.splitlines()
+    """`venv` stands in for the one that SET_UP installs. CI runs the script with fewer examples."""
+    (test,) = STATEFUL.splitlines()
     if SIZE != "full":
         script = (REPO / "examples/any_order.py").read_text()
         (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=2", script))
         test = test.replace("examples/any_order.py", "few.py")
-    (tmp_path / ".testing").symlink_to(venv)
 
     done = run(test, tmp_path, venv)
 
