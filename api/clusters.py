@@ -30,6 +30,7 @@ from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
+from ganger.why.rejection_causes.examination import ExaminationCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
@@ -61,6 +62,7 @@ class ServedCluster:
     help: HelpCache
     trials: RemedySimulator
     pages: PageCache
+    examinations: ExaminationCache = field(default_factory=ExaminationCache)
     names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
 

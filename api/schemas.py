@@ -27,7 +27,7 @@ from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
-from ganger.history.rejections import RejectionCounts, RejectionPage
+from ganger.history.rejection_items import RejectionCounts, RejectionPage
 from ganger.history.timeline import Timeline
 from ganger.replay.replay import ReplayResult
 from ganger.report.totals import Report

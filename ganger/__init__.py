@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from ganger.domain.state.reducer import fold as fold
     from ganger.domain.state.state import State as State
     from ganger.history.log_pages import LogPage as LogPage
-    from ganger.history.rejections import RejectionCounts as RejectionCounts
-    from ganger.history.rejections import RejectionPage as RejectionPage
+    from ganger.history.rejection_items import RejectionCounts as RejectionCounts
+    from ganger.history.rejection_items import RejectionPage as RejectionPage
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
@@ -32,8 +32,8 @@ _MODULES = {
     "GangerError": "ganger.domain.errors",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
-    "RejectionCounts": "ganger.history.rejections",
-    "RejectionPage": "ganger.history.rejections",
+    "RejectionCounts": "ganger.history.rejection_items",
+    "RejectionPage": "ganger.history.rejection_items",
     "ReplayResult": "ganger.replay.replay",
     "Report": "ganger.report.totals",
     "Reproduction": "ganger.reproduce.reproduce",

@@ -1,4 +1,4 @@
-"""The page "Decisions": the list of rejections, with ganger's successful attempts and advice between them."""
+"""The page "Decisions": a row for each wait, with ganger's successful attempts and advice between them."""
 
 from collections.abc import Iterator
 from dataclasses import replace
@@ -19,7 +19,7 @@ from ganger.api.concurrency_limits import ConcurrencyLimit, concurrency_limits_o
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, PageRoute, resolve_time_field
 from ganger.api.pages.links import ROOT
 from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
-from ganger.api.routers.rejections import FilterQuery
+from ganger.api.routers.rejections import FilterQuery, make_examiner
 from ganger.api.url_parameters import state_as_of
 from ganger.domain.describing.event_summaries import OUTCOME_LABELS, count_placed_pods, summarize_event
 from ganger.domain.describing.rejection_reasons import findings_reasons
@@ -28,18 +28,19 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Advised, GroupAttempted
 from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
+from ganger.history.rejection_items import NOT_EXAMINED
 from ganger.history.rejections import (
     Paging,
-    Rejection,
     RejectionFilter,
     count_rejections,
     is_wanted_namespace,
-    list_rejections,
     object_events,
     parse_period,
+    rejection_notes,
 )
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
+from ganger.why.rejection_causes.waits import LATE_NOTE, FoldedWait
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 25
@@ -58,7 +59,7 @@ class _Query(FilterQuery):
 
 
 class _Row(NamedTuple):
-    """A decision. `text` is always shown, and `scheduler` and `message` when the row is open."""
+    """A decision. `text` is always shown, and the fields after it when the row is open."""
 
     position: int
     time: str
@@ -67,15 +68,14 @@ class _Row(NamedTuple):
     text: str
     scheduler: str = ""
     message: str = ""
+    wait: FoldedWait | None = None
 
 
 class _DecisionsRoute(PageRoute):
-    """A route that is limited like a list if it has a filter, since it may then read the whole log."""
+    """A route that is limited like `why`, since it examines rejections."""
 
     def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
-        has_filter = any(request.query_params.get(name) for name in FilterQuery.model_fields)
-        list_limit = concurrency_limits_of(request).lists if has_filter else None
-        return super().concurrency_limit_for(request) or list_limit
+        return concurrency_limits_of(request).questions
 
 
 router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_DecisionsRoute)
@@ -96,12 +96,14 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
     )
     end = page.position + 1
     before = min(query.before or end, end)
-    paging = Paging(before=before, limit=ROWS_PER_PAGE + 1, newest_first=True)
-    rejections = list_rejections(cluster, wanted, paging)
-    rows = [_rejection_row(rejection) for rejection in rejections.items]
-    if not (query.only or query.reason):
-        others = _other_rows(cluster, wanted, after=rejections.next or 0, before=before)
-        rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), paging.limit))
+    examiner = make_examiner(request, served, page.time_budget_s(served.pages))
+    waits = examiner.newest_waits(wanted, before=before, until=page.position)
+    rows = list(map(_wait_row, islice(waits, ROWS_PER_PAGE + 1)))
+    has_rejections = bool(rows)
+    if not (query.only or query.reason or query.cause):
+        after = rows[-1].position if len(rows) > ROWS_PER_PAGE else 0
+        others = _other_rows(cluster, wanted, after=after, before=before)
+        rows = list(islice(merge(rows, others, key=attrgetter("position"), reverse=True), ROWS_PER_PAGE + 1))
     shown = rows[:ROWS_PER_PAGE]
     may_read_events = page.may_read_events()
     answer = page.render(
@@ -111,21 +113,23 @@ def decisions(request: Request, served: ExistingCluster, query: Annotated[_Query
         rows=shown,
         may_read_events=may_read_events,
         events=_small_events(cluster, shown) if may_read_events else {},
-        notes=rejections.notes,
+        notes=list(rejection_notes(cluster, wanted, examiner, is_empty=not has_rejections)),
         has_newer=query.before is not None,
         has_older=len(rows) > len(shown),
     )
 
-    def count_reasons() -> dict[str, object]:
-        any_reason = replace(wanted, reason=None)  # the bars are also the way to choose another reason
+    def count_causes() -> dict[str, object]:
+        any_cause = replace(wanted, cause=None)  # the bars are also the way to choose another cause
         first = _first_counted_event(cluster, wanted, page.position)
         counted = Paging(after=0 if first is None else first.position - 1, before=end)
+        counter = make_examiner(request, served, page.time_budget_s(served.pages))
         return {
-            "counts": count_rejections(cluster, any_reason, "reason", counted),
+            "counts": count_rejections(cluster, any_cause, "cause", counted, counter),
+            "is_late": LATE_NOTE in counter.notes,
             "counted_since": first and rfc3339_micro(first.at),
         }
 
-    return stream_page_parts(answer, partial(page.render_slow_part, "reasons.html", count_reasons))
+    return stream_page_parts(answer, partial(page.render_slow_part, "causes.html", count_causes))
 
 
 def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: int) -> StoredEvent | None:
@@ -138,15 +142,18 @@ def _first_counted_event(cluster: Cluster, wanted: RejectionFilter, position: in
     return cluster.log.get(after + 1)
 
 
-def _rejection_row(rejection: Rejection) -> _Row:
+def _wait_row(wait: FoldedWait) -> _Row:
+    rejection = wait.last
+    unexamined = f"{NOT_EXAMINED}: {', '.join(rejection.reasons)}"
     return _Row(
         position=rejection.position,
         time=rejection.time,
         gang=rejection.gang,
         outcome=OUTCOME_LABELS[rejection.outcome],
-        text=", ".join(rejection.reasons),
+        text=rejection.cause.summary if rejection.cause else unexamined,
         scheduler=rejection.scheduler,
         message=rejection.message,
+        wait=wait,
     )
 
 

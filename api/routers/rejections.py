@@ -1,36 +1,59 @@
 """The list of rejections, and their counts."""
 
+from functools import partial
 from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
+from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
-from ganger.api.access import list_pods_right, user_access_of
-from ganger.api.clusters import ExistingCluster
-from ganger.api.concurrency_limits import LogScanRoute
+from ganger.api.access import PathRight, ResourceRight, list_pods_right, user_access_of
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.clusters import ExistingCluster, ServedCluster
+from ganger.api.concurrency_limits import (
+    ConcurrencyLimit,
+    LimitedRoute,
+    concurrency_limits_of,
+    has_disconnected,
+)
 from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
 from ganger.api.routers.history import find_job
 from ganger.api.schemas import openapi_responses
-from ganger.api.tenants.answers import make_redactor
+from ganger.api.tenants.answers import make_redactor, make_visibility_predicate
 from ganger.api.url_parameters import check_not_future
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.kinds import find_kind, kind_named
+from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
 from ganger.history.rejections import (
+    DEFAULT_DEADLINE_S,
     GROUPINGS,
+    LONGEST_SERVER_DEADLINE_S,
     Paging,
-    RejectionCounts,
     RejectionFilter,
-    RejectionPage,
     find_rejections,
+    needs_examiner,
 )
 from ganger.history.times.moments import MOMENT_FORMS
+from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.worker.cluster import Cluster
 
 _PAGE_SIZE: Final = 100
 
-router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=LogScanRoute)
+
+class _RejectionsRoute(LimitedRoute):
+    """A route that is limited like `why` if it needs past States, and else like a long list."""
+
+    def concurrency_limit_for(self, request: Request) -> ConcurrencyLimit | None:
+        query = request.query_params
+        limits = concurrency_limits_of(request)
+        wanted = RejectionFilter(cause=query.get("cause"))
+        is_question = needs_examiner(wanted, query.get("by"), explain="explain" in query)
+        return limits.questions if is_question else limits.lists
+
+
+router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=_RejectionsRoute)
 
 
 class FilterQuery(BaseModel):
@@ -40,6 +63,7 @@ class FilterQuery(BaseModel):
     until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     namespace: str | None = Field(None, description="only this namespace")
     reason: str | None = Field(None, description="only rejections with this reason: Insufficient cpu")
+    cause: str | None = Field(None, description="only rejections with this cause: scheduling.taints")
     object: str | None = Field(None, description="only this Pod, group or job: podgroup/default/trainer")
 
     def to_filter(self, request: Request, cluster: Cluster) -> RejectionFilter:
@@ -51,6 +75,7 @@ class FilterQuery(BaseModel):
             until=self.until,
             namespace=self.namespace,
             reason=self.reason,
+            cause=self.cause,
             object=_parse_object(request, cluster, self.object, namespace) if self.object else None,
             can_see_namespace=None if access.sees_all else access.can_see_namespace,
             redact=make_redactor(request),
@@ -61,6 +86,13 @@ class RejectionQuery(FilterQuery):
     """The parameters of the list and the counts."""
 
     by: str | None = Field(None, description=f"count the rejections by one of {', '.join(GROUPINGS)}")
+    explain: bool = Field(False, description="add the cause that `why` finds at the start of each wait")
+    deadline: float = Field(
+        DEFAULT_DEADLINE_S,
+        ge=0,
+        le=LONGEST_SERVER_DEADLINE_S,
+        description="seconds to look up causes and jobs",
+    )
     after: int = Field(0, ge=0, description="only rejections after this position")
     before: int | None = Field(None, ge=1, description="only rejections before this position")
     limit: int | None = Field(
@@ -71,7 +103,7 @@ class RejectionQuery(FilterQuery):
 
 @router.get(
     "/rejections",
-    summary="Rejections and their reasons",
+    summary="Rejections and their causes",
     responses=openapi_responses(RejectionPage | RejectionCounts, 400, 404, 410, 429),
 )
 def rejections(
@@ -87,7 +119,48 @@ def rejections(
         limit=query.limit or default_limit,
         newest_first=query.order == "newest",
     )
-    return json_reply(find_rejections(cluster, query.to_filter(request, cluster), by=query.by, paging=paging))
+    wanted = query.to_filter(request, cluster)
+    examiner = None
+    if needs_examiner(wanted, query.by, explain=query.explain):
+        examiner = make_examiner(request, served, query.deadline)
+    answer = find_rejections(cluster, wanted, by=query.by, paging=paging, examiner=examiner)
+    if CLUSTER_KEY in request.scope:
+        answer = _with_links_below(f"/clusters/{request.scope[CLUSTER_KEY]}", answer)
+    return json_reply(answer)
+
+
+def make_examiner(request: Request, served: ServedCluster, deadline: float | None) -> WaitExaminer:
+    """Return an examiner that tells the request's user only what `why` would tell that user."""
+    access = user_access_of(request)
+
+    def may_ask_why(subject: str) -> bool:
+        gang = Ref.parse(subject)
+        kind = kind_named(gang.kind)
+        about_gang = ResourceRight("get", kind.plural, gang.namespace, kind.group, "why")
+        return access.has_right(PathRight("get", "/ganger/v1/why")) or access.has_right(about_gang)
+
+    return WaitExaminer(
+        served.cluster,
+        deadline,
+        cache=served.examinations,
+        sees=make_visibility_predicate(request.scope),
+        may_ask_why=may_ask_why,
+        unwanted=partial(has_disconnected, request),
+    )
+
+
+def _with_links_below(
+    prefix: str, answer: RejectionPage | RejectionCounts
+) -> RejectionPage | RejectionCounts:
+    def with_prefix(item: Rejection) -> Rejection:
+        return replace(item, history=prefix + item.history)
+
+    if isinstance(answer, RejectionPage):
+        return replace(answer, items=tuple(map(with_prefix, answer.items)))
+    counts = (
+        replace(each, example=with_prefix(each.example)) if each.example else each for each in answer.items
+    )
+    return replace(answer, items=tuple(counts))
 
 
 def _parse_object(request: Request, cluster: Cluster, text: str, default_namespace: str) -> Ref:

@@ -6,7 +6,7 @@ other reason shows that some node has passed them.
 """
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.messages import NEEDED_MEMBER, NO_NODES, NO_PLACEMENTS, UNSCHEDULABLE
@@ -65,6 +65,10 @@ _DETAILS: Final = re.compile(
 
 _REASON_SEPARATOR: Final = re.compile(r", (?=\d+ )")
 _SENTENCE_END: Final = re.compile(r"\.+(?:\s|$)")
+_TRIED_NODES: Final = re.compile(r"0/(\d+) nodes")
+
+_NUMBER_OR_NAME: Final = re.compile(r"[\d-]")
+"""A word with one of these is taken for a number or a name."""
 
 
 def attempt_reasons(attempt: GroupAttempted) -> tuple[str, ...]:
@@ -122,6 +126,34 @@ def _decisive_reasons(reasons: Iterable[str]) -> set[str]:
     for weaker in ((NO_REASON,), (GANG_REJECTED,), _SELECTORS_AND_TAINTS):
         remaining = remaining.difference(weaker) or remaining
     return remaining
+
+
+def attempt_message(attempt: GroupAttempted) -> str:
+    """Return the message about the first Pod that did not fit, or else about the group."""
+    if attempt.shapes:
+        return attempt.shapes[0].message
+    return next((group.message for group in attempt.groups if group.message), "")
+
+
+def attempt_likeness(attempt: GroupAttempted) -> Hashable:
+    """Return a key that is equal for findings that differ only in numbers and names, but not in groups."""
+    words = " ".join((attempt.outcome, *(shape.message for shape in attempt.shapes)))
+    return general_words(words), tuple(each.group for each in attempt.groups[1:] if not each.placed)
+
+
+def general_words(text: str) -> frozenset[str]:
+    """Return the words of a text, without numbers and names."""
+    return frozenset(word for word in text.split() if not _NUMBER_OR_NAME.search(word))
+
+
+def count_usable_nodes(message: str) -> int | None:
+    """Return how many nodes pass the selectors and taints; None if the message does not count nodes."""
+    tried = _TRIED_NODES.search(message)
+    if tried is None:
+        return None
+    counts = parse_reason_counts(to_kube_scheduler_format(message))
+    ruled_out = (int(count or 0) for count, text in counts if _countable_text(text) in _SELECTORS_AND_TAINTS)
+    return int(tried[1]) - sum(ruled_out)
 
 
 def to_kube_scheduler_format(message: str) -> str:

@@ -62,7 +62,7 @@ HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
     "Look into a store": {
         "history": "Print all events and scheduling attempts of an object.",
-        "rejections": "List the rejections of gangs and Pods with their reasons, or count them.",
+        "rejections": "List the rejections of gangs and Pods with their causes, or count them.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
         "diff": "Print what changed between two points in time.",
         "get": "Print objects as a table, JSON or YAML.",

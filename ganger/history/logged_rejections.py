@@ -18,7 +18,12 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.describing.rejection_reasons import VAGUE_REASONS, attempt_reasons, message_reasons
+from ganger.domain.describing.rejection_reasons import (
+    VAGUE_REASONS,
+    attempt_message,
+    attempt_reasons,
+    message_reasons,
+)
 from ganger.domain.log.events import GroupAttempted, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.workloads.reporters.kai import is_gated_by_queue
@@ -38,7 +43,10 @@ _cached_message_reasons = lru_cache(maxsize=4096)(message_reasons)
 
 
 class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A rejection. `at` is in microseconds, and `events` has the positions of all its events."""
+    """A rejection. `at` is in microseconds, and `events` has the positions of all its events.
+
+    It has either ganger's `attempt`, with its findings, or the `verdicts` of another scheduler.
+    """
 
     position: int
     at: int
@@ -48,6 +56,8 @@ class LoggedRejection(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     reasons: tuple[str, ...]
     message: str
     events: Sequence[int]
+    attempt: GroupAttempted | None = None
+    verdicts: Sequence[VerdictObserved] = ()
 
     @property
     def namespace(self) -> str:
@@ -74,7 +84,7 @@ class RejectionReader:
         self._cluster = cluster
         self._log = cluster.log
         self._start = cluster.log.position_before_start()
-        self._findings_by_gang: dict[str, tuple[int, tuple[str, ...], str]] = {}
+        self._findings_by_gang: dict[str, tuple[int, GroupAttempted, tuple[str, ...]]] = {}
         self._admissions_by_gang: dict[str, list[tuple[int, str]]] = {}
 
     def read_all(self, after: int, last: int, *, newest_first: bool) -> Iterator[LoggedRejection]:
@@ -94,8 +104,8 @@ class RejectionReader:
         attempts = sorted(event for event in own.values() if event.type == ATTEMPT and event.position <= last)
         rejections = list(self._from_attempts(attempts))
         gangs = sorted({refusal.gang for refusal in _decode_refusals(own.values())})
-        histories = self._log.events_with_their_subject(gangs, until=last)
-        gang_events = sorted({event for _, event in histories if event.position > after})
+        histories = self._log.events_with_their_subject(gangs, after=after, until=last)
+        gang_events = sorted({event for _, event in histories})
         of_gangs = self._from_verdicts(gang_events, after, last)
         rejections += (each for each in of_gangs if not own.keys().isdisjoint(each.events))
         yield from sorted(rejections, key=attrgetter("position"), reverse=newest_first)
@@ -105,7 +115,7 @@ class RejectionReader:
             attempt = decode_attempt(stored)
             if attempt.outcome == "scheduled":
                 continue
-            reasons, message = self._reasons_and_message(attempt, stored.position)
+            findings, reasons = self._findings_and_reasons(attempt, stored.position)
             yield LoggedRejection(
                 position=stored.position,
                 at=stored.at,
@@ -113,18 +123,21 @@ class RejectionReader:
                 scheduler=attempt.scheduler,
                 outcome=attempt.outcome,
                 reasons=reasons,
-                message=message,
+                message=attempt_message(findings),
                 events=(stored.position,),
+                attempt=findings,
             )
 
-    def _reasons_and_message(self, attempt: GroupAttempted, position: int) -> tuple[tuple[str, ...], str]:
+    def _findings_and_reasons(
+        self, attempt: GroupAttempted, position: int
+    ) -> tuple[GroupAttempted, tuple[str, ...]]:
         """Read an attempt's findings. A repeat refers to its gang's last findings, so these are cached."""
         findings_position = attempt.same_as or position
         cached = self._findings_by_gang.get(attempt.entity)
         if cached is None or cached[0] != findings_position:
             if attempt.same_as is not None:
                 attempt = require_attempt_payload(self._cluster.event(attempt.same_as))
-            cached = findings_position, attempt_reasons(attempt), _attempt_message(attempt)
+            cached = findings_position, attempt, attempt_reasons(attempt)
             self._findings_by_gang[attempt.entity] = cached
         return cached[1:]
 
@@ -209,12 +222,6 @@ def _split_range(after: int, last: int, *, newest_first: bool) -> Iterator[tuple
         step = min(2 * step, _LARGEST_STEP)
 
 
-def _attempt_message(attempt: GroupAttempted) -> str:
-    if attempt.shapes:
-        return attempt.shapes[0].message
-    return next((group.message for group in attempt.groups if group.message), "")
-
-
 def _decode_refusals(events: Iterable[StoredEvent]) -> Iterator[_Refusal]:
     """Yield the verdicts that reject. Those on admission, eviction or a gate come from no attempt."""
     for stored, verdict in _decode_verdicts(events):
@@ -293,4 +300,5 @@ def _to_rejection(refusals: Sequence[_Refusal], example: _Refusal) -> LoggedReje
         reasons=example.reasons,
         message=example.verdict.message,
         events=[refusal.position for refusal in refusals],
+        verdicts=[refusal.verdict for refusal in refusals],
     )

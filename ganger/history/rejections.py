@@ -1,31 +1,50 @@
 """The rejections in a log, as pages or as counts. The route, the command and `ganger.open` all ask here.
 
-Only events are read, and no State is folded. So the cost depends on the period, not on the age of the log.
+This module reads only events. Causes and jobs need past States, and come from an `Examiner`.
 """
 
 import json
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
-from itertools import islice
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import islice, repeat, starmap
+from typing import Final, Protocol, TypeAlias
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from ganger.domain.errors import BadRequest, Expired
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
-from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.gaps import gap_notes
 from ganger.history.lives import descendant_group_events, find_root_composites
 from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.rejection_items import (
+    NOT_EXAMINED,
+    Rejection,
+    RejectionCause,
+    RejectionCount,
+    RejectionCounts,
+    RejectionPage,
+    to_item,
+)
 from ganger.history.times.moments import parse_time_us
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-GROUPINGS: Final = ("reason", "namespace", "gang")
+GROUPINGS: Final = ("reason", "namespace", "gang", "job", "cause")
+
+DEFAULT_DEADLINE_S: Final = 10
+"""The time for examining rejections on a server, and for a table whose reader has not asked for causes."""
+
+LONGEST_SERVER_DEADLINE_S: Final = 50
+
+_FIRST_EXAMINED: Final = 500
+_MOST_EXAMINED: Final = 16_000
 
 WAITING_NOTE: Final = (
     "A gang that is gated or waits for quota has no rejection, and a scheduler may not repeat an old "
@@ -43,7 +62,7 @@ class RejectionFilter:
     """The rejections to select. None selects all.
 
     `since` and `until` are inclusive, and each is a position, an RFC 3339 time or an age. `reason` is a whole
-    reason, in upper or lower case. `object` is a Pod, a group or a job.
+    reason, and `cause` a code of `why`, in upper or lower case. `object` is a Pod, a group or a job.
 
     The two functions are for a reader of some namespaces. `redact` hides the names of other tenants in a
     reason before it is compared or counted, so that a filter cannot confirm a guess.
@@ -53,6 +72,7 @@ class RejectionFilter:
     until: str | None = None
     namespace: str | None = None
     reason: str | None = None
+    cause: str | None = None
     object: Ref | None = None
     can_see_namespace: Callable[[str], bool] | None = None
     redact: Callable[[str], str] | None = None
@@ -71,133 +91,150 @@ class Paging:
 WHOLE_LIST: Final = Paging()
 
 
-class Rejection(msgspec.Struct, frozen=True, kw_only=True):
-    """A scheduler has tried a gang or a single Pod, and has not placed it."""
+class Examiner(Protocol):
+    """Looks up what a rejection's events do not say. `notes` say why some rejections were not examined."""
 
-    position: int
-    """The position of the attempt, or of the first event in which another scheduler reports the rejection."""
-    time: str
-    """The time of that event, in RFC 3339."""
-    namespace: str
-    """The namespace of the gang."""
-    gang: str
-    """The subject of the group, such as `PodGroup/default/train`, or of a Pod that has no group."""
-    scheduler: str
-    """The name of the cluster's scheduler, or `ganger VERSION, rules N`."""
-    outcome: str
-    """`unschedulable`, `error`, or `waitingOnPreemption` if ganger waits for evicted Pods to end."""
-    reasons: tuple[str, ...]
-    """The reasons, such as `Insufficient cpu`, in alphabetical order."""
-    message: str
-    """The scheduler's whole message about one of the Pods, or else about the group."""
+    notes: set[str]
+
+    def causes_of(self, rejections: Sequence[LoggedRejection]) -> Mapping[int, RejectionCause]: ...
+
+    def job_of(self, rejection: LoggedRejection) -> str | None: ...
 
 
-class RejectionPage(msgspec.Struct, frozen=True, kw_only=True):
-    """A page of rejections."""
-
-    items: tuple[Rejection, ...]
-    """The rejections, the oldest first unless the request asks for another order."""
-    next: int | None
-    """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
-    notes: tuple[str, ...]
-    """Sentences about what the list leaves out, such as a pruned period."""
+_WithCause: TypeAlias = tuple[LoggedRejection, RejectionCause | UnsetType | None]
 
 
-class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
-    """The rejections of one reason, namespace or gang."""
-
-    name: str
-    """The reason, the namespace, or the subject of the gang."""
-    rejections: int
-    """The number of rejections. A rejection with several reasons counts for each reason."""
-    gangs: int
-    """The number of distinct gangs and single Pods among these rejections."""
-
-
-class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """Rejections, counted by reason, namespace or gang."""
-
-    by: str
-    """`reason`, `namespace` or `gang`."""
-    items: tuple[RejectionCount, ...]
-    """The counts, with the most rejections first."""
-    rejections: int
-    """The number of all selected rejections."""
-    gangs: int
-    """The number of distinct gangs and single Pods among all selected rejections."""
-    notes: tuple[str, ...]
-    """Sentences about what the counts leave out, such as a pruned period."""
+def needs_examiner(wanted: RejectionFilter, by: str | None, *, explain: bool) -> bool:
+    """Return True for a question that the events alone cannot answer."""
+    return bool(wanted.cause) or by in ("cause", "job") or (explain and by is None)
 
 
 def find_rejections(
-    cluster: Cluster, wanted: RejectionFilter, *, by: str | None = None, paging: Paging = WHOLE_LIST
+    cluster: Cluster,
+    wanted: RejectionFilter,
+    *,
+    by: str | None = None,
+    paging: Paging = WHOLE_LIST,
+    examiner: Examiner | None = None,
 ) -> RejectionPage | RejectionCounts:
-    """Return a page of rejections, or with `by` their counts.
+    """Return a page of rejections, or with `by` their counts. Give an `examiner` if `needs_examiner` says so.
 
     Raises BadRequest, NotFound for an unknown object, and Expired if the whole period was pruned.
     """
     if by is None:
-        return list_rejections(cluster, wanted, paging)
-    return count_rejections(cluster, wanted, by, paging)
+        return list_rejections(cluster, wanted, paging, examiner)
+    return count_rejections(cluster, wanted, by, paging, examiner)
 
 
-def list_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST) -> RejectionPage:
+def list_rejections(
+    cluster: Cluster, wanted: RejectionFilter, paging: Paging = WHOLE_LIST, examiner: Examiner | None = None
+) -> RejectionPage:
     """Return a page of rejections. Raises as `find_rejections`."""
-    period = parse_period(cluster, wanted)
-    selected = _select_rejections(cluster, wanted, period, paging)
-    items = tuple(map(_to_item, islice(selected, paging.limit)))
+    step = _FIRST_EXAMINED if paging.limit is None else min(paging.limit + 1, _FIRST_EXAMINED)
+    selected = _with_causes(select_rejections(cluster, wanted, paging), wanted, examiner, step)
+    items = tuple(starmap(to_item, islice(selected, paging.limit)))
     has_more = next(selected, None) is not None
     return RejectionPage(
         items=items,
         next=items[-1].position if has_more else None,
-        notes=tuple(_notes(cluster, wanted, period, is_empty=not items)),
+        notes=tuple(rejection_notes(cluster, wanted, examiner, is_empty=not items)),
     )
 
 
+def _with_causes(
+    rejections: Iterator[LoggedRejection], wanted: RejectionFilter, examiner: Examiner | None, step: int
+) -> Iterator[_WithCause]:
+    """Yield the rejections that have the wanted cause, or may have it since they were not examined.
+
+    `step` rejections are examined together. The steps grow, since each step reads its gangs' histories.
+    """
+    if examiner is None:
+        yield from zip(rejections, repeat(UNSET))
+        return
+    while part := list(islice(rejections, step)):
+        causes = examiner.causes_of(part)
+        for rejection in part:
+            cause = causes.get(rejection.position)
+            if cause is None or is_wanted_cause(cause, wanted):
+                yield rejection, cause
+        step = min(2 * step, _MOST_EXAMINED)
+
+
 def count_rejections(
-    cluster: Cluster, wanted: RejectionFilter, by: str, paging: Paging = WHOLE_LIST
+    cluster: Cluster,
+    wanted: RejectionFilter,
+    by: str,
+    paging: Paging = WHOLE_LIST,
+    examiner: Examiner | None = None,
 ) -> RejectionCounts:
     """Count the rejections. A limit keeps the largest counts. Raises as `find_rejections`."""
     if by not in GROUPINGS:
         raise _bad_value_error("by", by, f"must be one of {', '.join(GROUPINGS)}")
-    period = parse_period(cluster, wanted)
-    totals: Counter[str] = Counter()
-    gangs_by_name: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for rejection in _select_rejections(cluster, wanted, period, paging):
-        totals[rejection.gang] += 1
-        for name in _counted_names(rejection, by):
-            gangs_by_name[name][rejection.gang] += 1
-    counts = [
-        RejectionCount(name=name, rejections=gangs.total(), gangs=len(gangs))
-        for name, gangs in gangs_by_name.items()
-    ]
+    rejections = select_rejections(cluster, wanted, replace(paging, newest_first=False))
+    cause_examiner = examiner if by == "cause" or wanted.cause else None
+    gangs: Counter[str] = Counter()
+    jobs: set[str | None] = set()
+    tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
+    for rejection, cause in _with_causes(rejections, wanted, cause_examiner, _FIRST_EXAMINED):
+        job = cause.job if cause else None
+        if cause is UNSET and examiner is not None:
+            job = examiner.job_of(rejection)
+        gangs[rejection.gang] += 1
+        jobs.add(job)
+        for name in _counted_names(by, rejection, cause, job):
+            tallies[name].add(rejection, cause if by == "cause" else UNSET)
+    counts = [tally.to_count(name) for name, tally in tallies.items()]
     counts.sort(key=lambda count: (-count.rejections, count.name))
     return RejectionCounts(
         by=by,
         items=tuple(counts[: paging.limit]),
-        rejections=totals.total(),
-        gangs=len(totals),
-        notes=tuple(_notes(cluster, wanted, period, is_empty=not totals)),
+        rejections=gangs.total(),
+        gangs=len(gangs),
+        jobs=UNSET if examiner is None or None in jobs else len(jobs),
+        notes=tuple(rejection_notes(cluster, wanted, examiner, is_empty=not gangs)),
     )
 
 
-def _counted_names(rejection: LoggedRejection, by: str) -> tuple[str, ...]:
+def _counted_names(
+    by: str, rejection: LoggedRejection, cause: RejectionCause | UnsetType | None, job: str | None
+) -> tuple[str, ...]:
+    if cause is None:
+        return (NOT_EXAMINED,)
+    if cause and by == "cause":
+        return (cause.code,)
+    if by == "job":
+        return (job or NOT_EXAMINED,)
     if by == "reason":
         return rejection.reasons
     return (rejection.namespace if by == "namespace" else rejection.gang,)
 
 
-def _to_item(rejection: LoggedRejection) -> Rejection:
-    return Rejection(
-        position=rejection.position,
-        time=rfc3339_micro(rejection.at),
-        namespace=rejection.namespace,
-        gang=rejection.gang,
-        scheduler=rejection.scheduler,
-        outcome=rejection.outcome,
-        reasons=rejection.reasons,
-        message=rejection.message,
-    )
+class _Tally:
+    """The rejections that count for one name: by gang, and if they have causes, by wait."""
+
+    def __init__(self) -> None:
+        self._gangs: Counter[str] = Counter()
+        self._waits: Counter[RejectionCause] = Counter()
+        self._examples: dict[RejectionCause, Rejection] = {}
+
+    def add(self, rejection: LoggedRejection, cause: RejectionCause | UnsetType | None) -> None:
+        self._gangs[rejection.gang] += 1
+        if cause:
+            self._waits[cause] += 1
+            if cause not in self._examples:
+                self._examples[cause] = to_item(rejection, cause)
+
+    def to_count(self, name: str) -> RejectionCount:
+        count = RejectionCount(name=name, rejections=self._gangs.total(), gangs=len(self._gangs))
+        if not self._waits:
+            return count
+        [(commonest, _)] = self._waits.most_common(1)
+        return msgspec.structs.replace(
+            count,
+            jobs=len({wait.job for wait in self._waits}),
+            stuck=len({wait.job for wait in self._waits if wait.outlook is Outlook.STUCK}),
+            example=self._examples[commonest],
+        )
 
 
 @dataclass(frozen=True)
@@ -243,9 +280,8 @@ def _bad_value_error(field: str, value: str, rule: str) -> BadRequest:
     return BadRequest(f"{field}: Invalid value: {json.dumps(value)}: {rule}")
 
 
-def _select_rejections(
-    cluster: Cluster, wanted: RejectionFilter, period: Period, paging: Paging
-) -> Iterator[LoggedRejection]:
+def select_rejections(cluster: Cluster, wanted: RejectionFilter, paging: Paging) -> Iterator[LoggedRejection]:
+    period = parse_period(cluster, wanted)
     after = max(period.after, paging.after)
     last = period.last if paging.before is None else min(period.last, paging.before - 1)
     reader = RejectionReader(cluster)
@@ -254,7 +290,14 @@ def _select_rejections(
     else:
         events = object_events(cluster, wanted.object)
         rejections = reader.read_containing(events, after, last, newest_first=paging.newest_first)
-    rejections = (each for each in rejections if is_wanted_namespace(each.namespace, wanted))
+    return filter_rejections(rejections, wanted)
+
+
+def filter_rejections(
+    candidates: Iterable[LoggedRejection], wanted: RejectionFilter
+) -> Iterator[LoggedRejection]:
+    """Yield the rejections of the wanted namespaces that have the wanted reason."""
+    rejections = (each for each in candidates if is_wanted_namespace(each.namespace, wanted))
     if wanted.redact is not None:
         rejections = (_redact_reasons(each, wanted.redact) for each in rejections)
     if wanted.reason:
@@ -267,6 +310,10 @@ def is_wanted_namespace(namespace: str, wanted: RejectionFilter) -> bool:
     if wanted.namespace and namespace != wanted.namespace:
         return False
     return wanted.can_see_namespace is None or wanted.can_see_namespace(namespace)
+
+
+def is_wanted_cause(cause: RejectionCause, wanted: RejectionFilter) -> bool:
+    return not wanted.cause or cause.code.casefold() == wanted.cause.casefold()
 
 
 def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) -> LoggedRejection:
@@ -289,7 +336,13 @@ def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
                 yield from descendant_group_events(cluster, root, excerpt.last_position)
 
 
-def _notes(cluster: Cluster, wanted: RejectionFilter, period: Period, *, is_empty: bool) -> Iterator[str]:
+def rejection_notes(
+    cluster: Cluster, wanted: RejectionFilter, examiner: Examiner | None, *, is_empty: bool
+) -> Iterator[str]:
+    """Yield sentences about what an answer leaves out, after its rejections were read."""
+    period = parse_period(cluster, wanted)
+    if examiner is not None:
+        yield from sorted(examiner.notes)
     if is_snapshot_without_history(cluster.state):
         yield SNAPSHOT_NOTE
     if period.after < cluster.log.position_before_start():
@@ -302,6 +355,8 @@ def _notes(cluster: Cluster, wanted: RejectionFilter, period: Period, *, is_empt
         yield PARTIAL_NOTE
     if wanted.reason and is_empty:
         yield "The reason must be a whole text, such as `Insufficient cpu`. Count by reason to see all texts."
+    if wanted.cause and is_empty:
+        yield "The cause must be a code, such as `scheduling.resources`. Count by cause to see all codes."
     yield WAITING_NOTE
 
 

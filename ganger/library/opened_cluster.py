@@ -22,7 +22,8 @@ from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, scope_cluster_read_to_target
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
-from ganger.history.rejections import WHOLE_LIST, RejectionCounts, RejectionFilter, RejectionPage
+from ganger.history.rejection_items import RejectionCounts, RejectionPage
+from ganger.history.rejections import WHOLE_LIST, RejectionFilter
 from ganger.history.times.moments import parse_duration_us
 from ganger.library.arguments import (
     ManifestSource,
@@ -119,6 +120,9 @@ class OpenedCluster:
         since: When | None = None,
         until: When | None = None,
         reason: str | None = None,
+        cause: str | None = None,
+        explain: bool = False,
+        deadline: float | None = None,
     ) -> RejectionPage: ...
 
     @overload
@@ -131,6 +135,9 @@ class OpenedCluster:
         since: When | None = None,
         until: When | None = None,
         reason: str | None = None,
+        cause: str | None = None,
+        explain: bool = False,
+        deadline: float | None = None,
     ) -> RejectionCounts: ...
 
     def rejections(
@@ -142,19 +149,29 @@ class OpenedCluster:
         since: When | None = None,
         until: When | None = None,
         reason: str | None = None,
+        cause: str | None = None,
+        explain: bool = False,
+        deadline: float | None = None,
     ) -> RejectionPage | RejectionCounts:
         """List the rejections of all namespaces, of one, or of a job, a group or a Pod, oldest first.
 
-        With `by`, which is `reason`, `namespace` or `gang`, count them instead.
+        With `by`, which is `cause`, `reason`, `namespace`, `job` or `gang`, count them instead. With
+        `explain`, each item has the `cause` that `why` finds, or None after `deadline` seconds.
         """
         with silence_cli_output():
             period = _parse_period(since, until)
-        wanted = RejectionFilter(since=period.since, until=period.until, namespace=namespace, reason=reason)
+        wanted = RejectionFilter(
+            since=period.since, until=period.until, namespace=namespace, reason=reason, cause=cause
+        )
         if name is None:
             with self._locked_backend() as questions:
-                return questions.rejections(None, wanted, by=by, paging=WHOLE_LIST)
+                return questions.rejections(
+                    None, wanted, by=by, paging=WHOLE_LIST, explain=explain, deadline=deadline
+                )
         with self._locked_backend_and_query(name, namespace) as (questions, target):
-            return questions.rejections(target, wanted, by=by, paging=WHOLE_LIST)
+            return questions.rejections(
+                target, wanted, by=by, paging=WHOLE_LIST, explain=explain, deadline=deadline
+            )
 
     def report(
         self,

@@ -1,7 +1,10 @@
 """The route of rejections: its items, bad input, pruned periods and tenants."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from ganger.api.access import AccessPolicy, PathRight, list_pods_right
 from ganger.replay.exporting.retention import prune
 from support.objects.build import node, pod
 from support.running.advising import NO_CPU, Advising, refused
@@ -32,6 +35,10 @@ def test_page_has_readable_items_and_leads_to_the_next_page(api):
             "outcome": "unschedulable",
             "reasons": ["Insufficient cpu"],
             "message": NO_CPU,
+            "fitted": 0,
+            "members": 1,
+            "minimum": 1,
+            "history": f"{GANGER_V1}/namespaces/default/pods/ours/history",
         }
     ]
     assert "why -A --at" in page["notes"][-1]
@@ -88,3 +95,54 @@ def test_reader_of_one_namespace_gets_only_its_items_and_counts(api, tmp_path):
     assert "in which you may list Pods" in counts["notes"][0]
     for query in ("namespace=lab", "object=pod/lab/theirs", "object=job/lab/missing"):
         assert api.refused("GET", f"{ROUTE}?{query}", headers=bearer("ada"))[0] == 403
+
+
+@pytest.mark.parametrize("prefix", ["", "/clusters/default"])
+def test_item_links_to_its_history(api, prefix):
+    item = api.get(f"{prefix}{ROUTE}")["items"][0]
+    assert item["history"].startswith(f"{prefix}{GANGER_V1}/")
+    assert item["position"] in [each["event"]["position"] for each in api.get(item["history"])["items"]]
+
+
+def test_rejections_past_the_deadline_stay_in_lists_and_counts(api):
+    page = api.get(f"{ROUTE}?cause=scheduling.taints&deadline=0")
+    assert [each["cause"] for each in page["items"]] == [None, None]
+    assert "not examined before the deadline" in page["notes"][0]
+    for by in ("cause", "job"):
+        counts = api.get(f"{ROUTE}?by={by}&deadline=0")
+        assert counts["items"] == [{"name": "not examined", "rejections": 2, "gangs": 2}]
+        assert "jobs" not in counts
+
+
+def test_tenant_gets_the_cause_that_why_gives_it(api, tmp_path):
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]})
+    (item,) = api.get(f"{ROUTE}?explain=true", **bearer("ada"))["items"]
+    cause = item["cause"]
+    why = api.get(f"{item['history'].removesuffix('history')}why?at={cause['position']}", **bearer("ada"))
+    main = why["findings"][0]
+    assert (cause["code"], cause["outlook"], cause["summary"]) == (
+        main["code"],
+        why["outlook"],
+        main["summary"],
+    )
+    (count,) = api.get(f"{ROUTE}?by=cause", **bearer("ada"))["items"]
+    assert count == {
+        "name": main["code"],
+        "rejections": 1,
+        "gangs": 1,
+        "jobs": 1,
+        "stuck": 1,
+        "example": item,
+    }
+
+
+def test_user_who_may_not_ask_why_gets_no_cause_even_from_the_cache(api):
+    assert api.get(f"{ROUTE}?explain=true")["items"][0]["cause"]
+    rights = {PathRight("get", ROUTE), list_pods_right("default")}
+    account = SimpleNamespace(user="ada", has_right=rights.__contains__, can_access_cluster=lambda _: True)
+    api.app.state.policy = AccessPolicy(SimpleNamespace(authenticate=lambda _: account))
+
+    page = api.get(f"{ROUTE}?cause=scheduling.taints", **bearer("ada"))
+
+    assert [each["cause"] for each in page["items"]] == [None]
+    assert "you may not ask `why`" in page["notes"][0]

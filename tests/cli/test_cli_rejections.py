@@ -87,12 +87,12 @@ def test_history_gives_the_reason_that_only_another_member_has(ganger, file, nam
 def test_tables_of_rejections_and_of_counts(ganger, golden):
     words = ("rejections", "-f", f"{RECORDINGS}/mixed-reasons.jsonl")
     listed = ganger(*words)
-    golden("rejections", listed.out + ganger(*words, "--by", "reason").out)
+    golden("rejections", listed.out + "".join(ganger(*words, "--by", by).out for by in ("reason", "cause")))
     assert "add -A" in listed.err
     assert "why -A --at" in listed.err
 
 
-@pytest.mark.parametrize("by", [None, "gang"])
+@pytest.mark.parametrize("by", [None, "gang", "job", "cause"])
 def test_python_gives_the_answer_of_the_command(ganger, by):
     file = f"{RECORDINGS}/mixed-reasons.jsonl"
     grouping = ["--by", by] if by else []
@@ -110,3 +110,31 @@ def test_text_stays_text_in_csv(ganger, words, column):
     result = ganger("rejections", "-f", "-", "-o", "csv", *words, stdin=json.dumps(dump))
     (row,) = csv.DictReader(result.out.splitlines())
     assert row[column] == f"'{formula}"
+
+
+def test_only_the_table_explains_by_default(ganger):
+    words = ("rejections", "-A", "-f", str(REPO / "examples/incidents/ran-yesterday.jsonl"))
+    cause = "it needs 4 nodes with pool=train, and there are only 3"
+    assert f"3 of 4   stuck     {cause}" in ganger(*words).out
+    assert "not examined" in ganger(*words, "--deadline", "0").out
+    assert "CAUSE" not in ganger(*words, "--no-explain").out
+    assert "cause" not in json.loads(ganger(*words, "-ojson").out)["items"][0]
+    header = "position,time,namespace,gang,scheduler,outcome,reasons,message"
+    assert ganger(*words, "-ocsv").out.splitlines()[0] == header
+    (row,) = csv.DictReader(ganger(*words, "-ocsv", "--explain").out.splitlines())
+    assert (row["summary"], row["outlook"], row["examinedAt"]) == (cause, "stuck", row["position"])
+
+
+def test_pods_of_one_job_count_as_one_job(ganger):
+    pods = [refused(pod(f"fit-{index}", cpu="9")) for index in range(3)]
+    for each in pods:
+        owner = {"apiVersion": "batch/v1", "kind": "Job", "name": "fit", "uid": "u", "controller": True}
+        each["metadata"]["ownerReferences"] = [owner]
+    dump = json.dumps({"apiVersion": "v1", "kind": "List", "items": [node("n1"), *pods]})
+    printed = ganger("rejections", "-f", "-", "--by", "job", stdin=dump).out
+    assert printed.endswith("3   Job/default/fit\nTotal: 3 rejections of 1 job.\n")
+
+
+def test_empty_namespace_names_the_namespaces_with_rejections(ganger):
+    result = ganger("rejections", "-f", str(REPO / "examples/incidents/too-few-gpus.jsonl"))
+    assert "No rejections in namespace default.\nfound in namespace research" in result.err

@@ -125,7 +125,14 @@ def test_timeline_prints_the_same_from_server_and_store(
 
 
 @pytest.mark.parametrize(
-    "words", [["-A"], ["pg/big", "-o", "json"], ["--by", "reason"], ["--order", "newest", "--limit", "1"]]
+    "words",
+    [
+        ["-A"],
+        ["pg/big", "-o", "json"],
+        ["--by", "reason"],
+        ["--by", "cause", "-o", "json"],
+        ["--order", "newest", "--limit", "1"],
+    ],
 )
 def test_rejections_prints_the_same_from_server_and_store(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: list[str]

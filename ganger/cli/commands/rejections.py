@@ -1,6 +1,7 @@
 """`ganger rejections`."""
 
 import sys
+from dataclasses import replace
 
 import click
 
@@ -8,9 +9,11 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_note, print_text
 from ganger.cli.moments import MomentParam, WindowEdgeParam
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.backends import open_question_backend
+from ganger.cli.source.backends import Questions, open_question_backend
+from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import NameQuery
-from ganger.history.rejections import GROUPINGS, Paging, RejectionFilter, RejectionPage
+from ganger.history.rejection_items import NOT_EXAMINED, RejectionCounts, RejectionPage
+from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, WHOLE_LIST, Paging, RejectionFilter
 
 
 @click.command()
@@ -20,6 +23,18 @@ from ganger.history.rejections import GROUPINGS, Paging, RejectionFilter, Reject
 @click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
 @click.option("--until", type=WindowEdgeParam(), help="End at this position, time or age.")
 @click.option("--reason", metavar="TEXT", help="Print only rejections with this reason ('Insufficient cpu').")
+@click.option("--cause", metavar="CODE", help="Print only rejections with this cause (scheduling.taints).")
+@click.option(
+    "--explain/--no-explain",
+    default=None,
+    help="Add the cause that `why` finds at the start of each wait. Default: only in the table.",
+)
+@click.option(
+    "--deadline",
+    type=options.SecondsParam(),
+    help=f"Time to look up causes and jobs. Default: {DEFAULT_DEADLINE_S}s for the table, and no limit with "
+    "--explain, --cause or --by.",
+)
 @click.option("--by", type=click.Choice(GROUPINGS), help="Count the rejections and their distinct gangs.")
 @click.option(
     "--order",
@@ -41,40 +56,67 @@ def command(
     since: str | None,
     until: str | None,
     reason: str | None,
+    cause: str | None,
+    explain: bool | None,
+    deadline: float | None,
     by: str | None,
     order: str,
     limit: int | None,
     output: str | None,
     server: str | None,
 ) -> None:
-    """List the rejections of gangs and Pods with their reasons, or count them.
+    """List the rejections of gangs and Pods with their causes, or count them.
 
     These are ganger's failed attempts, and in a record the rejections by the cluster's own scheduler. A name
     selects a job, a Pod, or a group with its tree. A gang that is gated or waits for quota has no rejection:
     `ganger why -A --at TIME` lists all jobs that waited.
     """
-    from ganger.cli.text.rejections import rejections_csv, render_rejections
-
+    if explain is None and output is None and not (by or cause):
+        explain = True
+        deadline = DEFAULT_DEADLINE_S if deadline is None else deadline
     target = NameQuery(words, namespace, options.is_option_given("namespace")) if words else None
     only_namespace = None if all_namespaces or words else namespace
-    wanted = RejectionFilter(since=since, until=until, namespace=only_namespace, reason=reason)
+    wanted = RejectionFilter(since=since, until=until, namespace=only_namespace, reason=reason, cause=cause)
     paging = Paging(limit=limit, newest_first=order == "newest")
     with open_question_backend(settings, server) as questions:
-        answer = questions.rejections(target, wanted, by=by, paging=paging)
-    if output == "json":
-        print_json(answer)
-    elif output == "csv":
-        print(rejections_csv(answer))
-    elif answer.items:
-        print_text(render_rejections(answer, current_screen()))
-    else:
-        print_note("No rejections.")
-    sys.stdout.flush()  # the notes follow the table, also if both go to one file
-    if only_namespace and not options.is_option_given("namespace"):
-        print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
+        answer = questions.rejections(
+            target, wanted, by=by, paging=paging, explain=bool(explain), deadline=deadline
+        )
+        _print_answer(answer, only_namespace, output, has_causes=bool(explain or cause))
+        if only_namespace and not answer.items:
+            print_namespace_hints(
+                questions.source, only_namespace, lambda: _namespaces_with_rejections(questions, wanted)
+            )
+        elif only_namespace and not options.is_option_given("namespace"):
+            print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
     if output == "json":
         return
     if isinstance(answer, RejectionPage) and answer.next is not None:
         print_note("There are more rejections: raise --limit.")
     for note in answer.notes:
         print_note(note)
+
+
+def _print_answer(
+    answer: RejectionPage | RejectionCounts, namespace: str | None, output: str | None, *, has_causes: bool
+) -> None:
+    from ganger.cli.text.rejections import rejections_csv, render_rejections
+
+    if output == "json":
+        print_json(answer)
+    elif output == "csv":
+        print(rejections_csv(answer, has_causes=has_causes))
+    elif answer.items:
+        print_text(render_rejections(answer, current_screen()))
+    else:
+        print_note(f"No rejections in namespace {namespace}." if namespace else "No rejections.")
+    sys.stdout.flush()  # the notes follow the table, also if both go to one file
+
+
+def _namespaces_with_rejections(questions: Questions, wanted: RejectionFilter) -> list[str]:
+    everywhere = replace(wanted, namespace=None)
+    counts = questions.rejections(
+        None, everywhere, by="namespace", paging=WHOLE_LIST, deadline=DEFAULT_DEADLINE_S
+    )
+    assert isinstance(counts, RejectionCounts)
+    return [count.name for count in counts.items if count.name != NOT_EXAMINED]

@@ -29,7 +29,8 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import HistoryEntry, to_history_entries
-from ganger.history.rejections import Rejection, RejectionCounts, RejectionPage
+from ganger.history.rejection_items import Rejection, RejectionCounts, RejectionPage
+from ganger.history.rejections import LONGEST_SERVER_DEADLINE_S
 from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
@@ -306,22 +307,31 @@ class Client:
                 return msgspec.structs.replace(page, items=tuple(items))
             parameters[cursor] = str(page.next)
 
-    def rejections(self, query: Query, *, newest_first: bool, limit: int | None) -> RejectionPage:
-        """Fetch rejections page by page, up to `limit` items. Raises FromServer."""
+    def rejections(
+        self, query: Query, deadline: float, *, newest_first: bool, limit: int | None
+    ) -> RejectionPage:
+        """Fetch rejections page by page, up to `limit` items. All pages share the `deadline`, in seconds."""
         order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
         parameters = {**query, "order": order}
         items: list[Rejection] = []
+        notes: dict[str, None] = {}
+        end = time.monotonic() + deadline
         while True:
+            parameters["deadline"] = _format_server_deadline(end - time.monotonic())
             missing = HISTORY_PAGE_SIZE if limit is None else limit - len(items)
             parameters["limit"] = str(min(HISTORY_PAGE_SIZE, missing))
             page = self.request("GET", f"{_API_PREFIX}/rejections", RejectionPage, parameters)
+            notes = dict.fromkeys((*page.notes, *notes))
             items += page.items
             if page.next is None or len(items) == limit:
-                return RejectionPage(items=tuple(items), next=page.next, notes=page.notes)
+                return RejectionPage(items=tuple(items), next=page.next, notes=tuple(notes))
             parameters[cursor] = str(page.next)
 
-    def rejection_counts(self, query: Query, *, by: str, limit: int | None) -> RejectionCounts:
-        counts = self.request("GET", f"{_API_PREFIX}/rejections", RejectionCounts, {**query, "by": by})
+    def rejection_counts(
+        self, query: Query, deadline: float, *, by: str, limit: int | None
+    ) -> RejectionCounts:
+        parameters = {**query, "by": by, "deadline": _format_server_deadline(deadline)}
+        counts = self.request("GET", f"{_API_PREFIX}/rejections", RejectionCounts, parameters)
         return msgspec.structs.replace(counts, items=counts.items[:limit])
 
     def _iter_events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
@@ -458,3 +468,7 @@ def _tls_context() -> ssl.SSLContext:
         return ssl.create_default_context(cafile=file or None)
     except OSError as error:
         raise CannotDo(f"{CA_FILE_ENV}: {file}: must be a certificate in PEM: {error.strerror}") from error
+
+
+def _format_server_deadline(seconds: float) -> str:
+    return f"{min(max(seconds, 0), LONGEST_SERVER_DEADLINE_S):.3f}"

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from ganger.history.excerpt import Excerpt
     from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
-    from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
+    from ganger.history.rejection_items import RejectionCounts, RejectionPage
+    from ganger.history.rejections import Paging, RejectionFilter
     from ganger.report.totals import GroupBy, Report
     from ganger.reproduce.reproduce import Reproduction
     from ganger.whatif.whatif import WhatIf
@@ -159,16 +160,28 @@ class LocalQuestions:
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def rejections(
-        self, target: NameQuery | None, wanted: "RejectionFilter", *, by: str | None, paging: "Paging"
+        self,
+        target: NameQuery | None,
+        wanted: "RejectionFilter",
+        *,
+        by: str | None,
+        paging: "Paging",
+        explain: bool = False,
+        deadline: float | None = None,
     ) -> "RejectionPage | RejectionCounts":
         """Return the rejections that pass a filter, or their counts. A `target` has its own namespace."""
-        from ganger.history.rejections import find_rejections
+        from ganger.history.rejections import find_rejections, needs_examiner
 
         since = resolve_local_time(self.cluster, wanted.since, "--since")
         wanted = replace(wanted, since=since, until=resolve_local_time(self.cluster, wanted.until, "--until"))
         if target is not None:
             wanted = replace(wanted, namespace=None, object=self._resolve_history_target(target, None))
-        return find_rejections(self.cluster, wanted, by=by, paging=paging)
+        examiner = None
+        if needs_examiner(wanted, by, explain=explain):
+            from ganger.why.rejection_causes.waits import WaitExaminer
+
+            examiner = WaitExaminer(self.cluster, deadline)
+        return find_rejections(self.cluster, wanted, by=by, paging=paging, examiner=examiner)
 
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes and return their effects. Writes to the store only with `--save`."""

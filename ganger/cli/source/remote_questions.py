@@ -1,5 +1,6 @@
 """The questions of `LocalQuestions`, asked of a server."""
 
+import math
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,8 @@ from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.history.history import HistoryEntry
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
-from ganger.history.rejections import Paging, RejectionCounts, RejectionFilter, RejectionPage
+from ganger.history.rejection_items import RejectionCounts, RejectionPage
+from ganger.history.rejections import Paging, RejectionFilter
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.whatif import WhatIf, mark_uncertain_starts_unknown
 from ganger.why.answer.explanation import Explanation
@@ -66,17 +68,33 @@ class RemoteQuestions:
         )
 
     def rejections(
-        self, target: NameQuery | None, wanted: RejectionFilter, *, by: str | None, paging: Paging
+        self,
+        target: NameQuery | None,
+        wanted: RejectionFilter,
+        *,
+        by: str | None,
+        paging: Paging,
+        explain: bool = False,
+        deadline: float | None = None,
     ) -> RejectionPage | RejectionCounts:
-        query = {"since": wanted.since, "until": wanted.until, "reason": wanted.reason}
+        query = {
+            "since": wanted.since,
+            "until": wanted.until,
+            "reason": wanted.reason,
+            "cause": wanted.cause,
+            "explain": "true" if explain else None,
+        }
         if target is None:
             query["namespace"] = wanted.namespace
         else:
             kind, namespace, name = _parse_kind_namespace_name(target)
             query["object"] = f"{kind if isinstance(kind, str) else kind.name}/{namespace}/{name}"
+        seconds = math.inf if deadline is None else deadline
         if by is None:
-            return self._client.rejections(query, newest_first=paging.newest_first, limit=paging.limit)
-        return self._client.rejection_counts(query, by=by, limit=paging.limit)
+            return self._client.rejections(
+                query, seconds, newest_first=paging.newest_first, limit=paging.limit
+            )
+        return self._client.rejection_counts(query, seconds, by=by, limit=paging.limit)
 
     def whatif(self, asked: "WhatIfOptions") -> WhatIf:
         changes = asked.changes

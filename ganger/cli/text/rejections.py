@@ -1,6 +1,9 @@
 """Rejections and their counts, as a table and as CSV."""
 
-from msgspec.structs import asdict, astuple
+from typing import Final
+
+from msgspec import UNSET, to_builtins
+from msgspec.structs import asdict
 from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
@@ -8,43 +11,130 @@ from ganger.cli.text.csv_table import format_csv
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing_table
 from ganger.domain.kube.times import truncate_to_seconds
-from ganger.domain.kube.wording import count_noun
-from ganger.history.rejections import Rejection, RejectionCounts, RejectionPage
+from ganger.history.rejection_items import (
+    NOT_EXAMINED,
+    Rejection,
+    RejectionCause,
+    RejectionCount,
+    RejectionCounts,
+    RejectionPage,
+)
+
+_CSV_FIELDS: Final = ("position", "time", "namespace", "gang", "scheduler", "outcome", "reasons", "message")
+_EXPLAINED_CSV_FIELDS: Final = (
+    "fitted",
+    "members",
+    "minimum",
+    "job",
+    "cause",
+    "outlook",
+    "summary",
+    "examinedAt",
+)
 
 
 def render_rejections(answer: RejectionPage | RejectionCounts, screen: Screen = PIPE) -> Text:
     """Format a table with a row for each rejection, or for each count."""
     page = TextLines(screen)
     if isinstance(answer, RejectionCounts):
-        counts = [[str(count.rejections), str(count.gangs), count.name] for count in answer.items]
-        add_listing_table(page, ("REJECTIONS", "GANGS", answer.by.upper()), counts, align=">>~")
+        _add_counts(page, answer)
         page.add_line(_describe_total(answer))
     else:
-        headers = ("POSITION", "TIME", "GANG", "SCHEDULER", "REASONS")
-        rows = [_rejection_row(rejection) for rejection in answer.items]
-        add_listing_table(page, headers, rows, align="><<<~", spare=("SCHEDULER",))
+        _add_rejections(page, answer.items)
     return page.text()
 
 
+def _add_counts(page: TextLines, counts: RejectionCounts) -> None:
+    if counts.by == "cause":
+        headers = ("REJECTIONS", "JOBS", "STUCK", "CAUSE", "EXAMPLE")
+        add_listing_table(page, headers, list(map(_cause_row, counts.items)), align=">>><~")
+    elif counts.by == "job":
+        rows = [[str(count.rejections), count.name] for count in counts.items]
+        add_listing_table(page, ("REJECTIONS", "JOB"), rows, align=">~")
+    else:
+        rows = [[str(count.rejections), str(count.gangs), count.name] for count in counts.items]
+        add_listing_table(page, ("REJECTIONS", "GANGS", counts.by.upper()), rows, align=">>~")
+
+
+def _cause_row(count: RejectionCount) -> list[str]:
+    if not (count.example and count.example.cause):
+        return [str(count.rejections), "-", "-", count.name, "-"]
+    cause = count.example.cause
+    example = f"{count.example.gang} at {cause.position}: {cause.summary}"
+    return [str(count.rejections), str(count.jobs), str(count.stuck), count.name, example]
+
+
 def _describe_total(counts: RejectionCounts) -> str:
-    total = f"Total: {count_noun(counts.rejections, 'rejection')} of {count_noun(counts.gangs, 'gang')}."
+    total = f"Total: {counts.total}."
     if sum(count.rejections for count in counts.items) > counts.rejections:
         return f"{total} A rejection can have several reasons."
     return total
 
 
-def _rejection_row(rejection: Rejection) -> list[Cell]:
-    reasons = "; ".join(rejection.reasons)
-    if rejection.outcome == "waitingOnPreemption":
-        reasons += " (waits for preemption)"
+def _add_rejections(page: TextLines, rejections: tuple[Rejection, ...]) -> None:
+    headers = ("POSITION", "TIME", "GANG", "SCHEDULER")
+    if all(each.cause is UNSET for each in rejections):
+        rows = [[*_first_cells(each), _describe_reasons(each)] for each in rejections]
+        add_listing_table(page, (*headers, "REASONS"), rows, align="><<<~", spare=("SCHEDULER",))
+        return
+    rows = []
+    told: set[RejectionCause] = set()
+    for each in rejections:
+        rows.append(
+            [*_first_cells(each), each.fit or "-", *_cause_cells(each, told), _describe_reasons(each)]
+        )
+        if each.cause and not page.screen.is_pipe:  # for grep, each line is complete
+            told.add(each.cause)
+    add_listing_table(
+        page,
+        (*headers, "FIT", "OUTLOOK", "CAUSE", "REASONS"),
+        rows,
+        align="><<<<<~<",
+        spare=("SCHEDULER", "REASONS", "FIT", "TIME"),
+    )
+
+
+def _first_cells(rejection: Rejection) -> list[Cell]:
     scheduler_without_version = rejection.scheduler.partition(" ")[0]
     time = truncate_to_seconds(rejection.time)
-    return [str(rejection.position), (time, FAINT), rejection.gang, scheduler_without_version, reasons]
+    return [str(rejection.position), (time, FAINT), rejection.gang, scheduler_without_version]
 
 
-def rejections_csv(answer: RejectionPage | RejectionCounts) -> str:
+def _describe_reasons(rejection: Rejection) -> str:
+    reasons = "; ".join(rejection.reasons)
+    return f"{reasons} (waits for preemption)" if rejection.outcome == "waitingOnPreemption" else reasons
+
+
+def _cause_cells(rejection: Rejection, told: set[RejectionCause]) -> list[Cell]:
+    cause = rejection.cause
+    if not cause:
+        return ["-", NOT_EXAMINED]
+    outlook = str(cause.outlook or "-")
+    if cause in told:
+        return [outlook, (f"as at {cause.position}", FAINT)]
+    if cause.position == rejection.position:
+        return [outlook, cause.summary]
+    return [outlook, f"at {cause.position}: {cause.summary}"]
+
+
+def rejections_csv(answer: RejectionPage | RejectionCounts, *, has_causes: bool = False) -> str:
     """Format as CSV, with a line for each rejection or count. Semicolons separate the reasons."""
     if isinstance(answer, RejectionCounts):
-        return format_csv((answer.by, "rejections", "gangs"), map(astuple, answer.items))
-    rows = (asdict(rejection) | {"reasons": "; ".join(rejection.reasons)} for rejection in answer.items)
-    return format_csv(Rejection.__struct_fields__, (row.values() for row in rows))
+        names = ("rejections", "gangs", "jobs", "stuck") if answer.by == "cause" else ("rejections", "gangs")
+        counts = map(to_builtins, answer.items)
+        return format_csv((answer.by, *names), ([each["name"], *map(each.get, names)] for each in counts))
+    fields = (*_CSV_FIELDS, *_EXPLAINED_CSV_FIELDS) if has_causes else _CSV_FIELDS
+    return format_csv(fields, (map(_csv_values(each).get, fields) for each in answer.items))
+
+
+def _csv_values(rejection: Rejection) -> dict[str, str | int | None]:
+    values = asdict(rejection) | {"reasons": "; ".join(rejection.reasons), "cause": NOT_EXAMINED}
+    if cause := rejection.cause:
+        values.update(
+            job=cause.job,
+            cause=cause.code,
+            outlook=cause.outlook,
+            summary=cause.summary,
+            examinedAt=cause.position,
+        )
+    return values

@@ -27,7 +27,7 @@ from ganger.why.case.warnings import current_warnings
 from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.outlook.prospect import prospect_of
+from ganger.why.outlook.prospect import Prospect, prospect_of
 from ganger.why.remedies.proving import RemedyResults
 
 _NO_ROOM: Final = "there is no room for it: "
@@ -48,11 +48,11 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
             else case.cached(wait_history_of_case)
         )
     with_reported = with_reported_cause(case, findings)
-    prospect = None if started or not findings else prospect_of(case, findings)
+    shown, prospect = shown_findings_and_prospect(case, findings)
     return Conclusions(
         analysis=analysis,
         status=status,
-        findings=with_reported if prospect is None else lasting_cause_first(case, with_reported, prospect),
+        findings=shown,
         warnings=() if started or not case.level else case.cached(current_warnings),
         remedies=remedied.remedies
         or (with_reported[0].remedies if with_reported[:1] != list(findings[:1]) else ()),
@@ -69,6 +69,17 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
         stops=conclude_from_stops(case, findings, None if prospect is None else prospect.outlook),
         titles=group_display_names(case),
     )
+
+
+def shown_findings_and_prospect(
+    case: Case, findings: Sequence[Finding]
+) -> tuple[list[Finding], Prospect | None]:
+    """Return the findings of the answer, the headline first, and the prospect unless the job has started."""
+    with_reported = with_reported_cause(case, findings)
+    if not findings or has_started(case, findings):
+        return with_reported, None
+    prospect = prospect_of(case, findings)
+    return lasting_cause_first(case, with_reported, prospect), prospect
 
 
 def _analysis_without_pods(case: Case) -> Analysis:

@@ -34,9 +34,7 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     if not findings:
         return []
     prospect = prospect_of(case, findings)
-    if _is_detailed(case) and any(each.shortage for each in findings):
-        occupants = _occupants(case, findings, prospect)
-        findings = [with_holders(case, each, occupants) for each in findings]
+    findings = with_holders_of_shortages(case, findings)
     main, *others = findings
     if not (prospect.is_tested and main.is_blocking):
         return [main, *others]
@@ -48,6 +46,14 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
         state = "does not run" if case.stops.stops or was_interrupted(case) else "has not started"
         main = replace(main, standing=f"{state} (ganger cannot tell whether waiting helps)")
     return [each.without_wait_remedy() if prospect.needs_repair else each for each in (main, *others)]
+
+
+def with_holders_of_shortages(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Return `findings` with the exact figures of each shortage, and with the jobs that use the capacity."""
+    if not (_is_detailed(case) and any(each.shortage for each in findings)):
+        return findings
+    occupants = _occupants(case, findings, prospect_of(case, findings))
+    return [with_holders(case, each, occupants) for each in findings]
 
 
 def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prospect) -> list[Finding]:

@@ -6,7 +6,6 @@ between those. A recorder ends a batch at any moment, so there a batch lasts unt
 a Pod never join a run of the Pod that it replaces, unless they repeat a result in a row.
 """
 
-import re
 from collections import Counter
 from collections.abc import Callable, Container, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -20,6 +19,12 @@ from ganger.domain.describing.event_summaries import (
     describe_advice,
     describe_attempt_result,
     summarize_event,
+)
+from ganger.domain.describing.rejection_reasons import (
+    attempt_likeness,
+    attempt_message,
+    count_usable_nodes,
+    general_words,
 )
 from ganger.domain.findings.changes import FieldChange
 from ganger.domain.findings.phrase import Ref
@@ -45,9 +50,6 @@ from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
 PAUSE_US: Final = 2 * SECOND
-
-_NUMBER_OR_NAME: Final = re.compile(r"[\d-]")
-"""A word with one of these is taken for a number or a name."""
 
 _VERBS: Final = {
     "Added": "created",
@@ -229,13 +231,18 @@ class EventRun:
                 self.is_of_subject,
                 isinstance(first, ev.PodUpdated) and pod_phase_in(self._pod_updates[-1]),
             )
-        words = summarize_event(first, "", self.found) if self.change is None else self.change.text
-        refused: tuple[str, ...] = ()
         if self.found is not None:
-            words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
-            refused = tuple(each.group for each in self.found.groups[1:] if not each.placed)
-        general = frozenset(each for each in words.split() if not _NUMBER_OR_NAME.search(each))
-        return self.first.type, general, refused
+            return self.first.type, attempt_likeness(self.found)
+        words = summarize_event(first, "") if self.change is None else self.change.text
+        return self.first.type, general_words(words)
+
+    @property
+    def usable_nodes(self) -> int | None:
+        """Return how many nodes pass the selectors and taints in a rejection; None if that is not said."""
+        if self.found is not None:
+            return count_usable_nodes(attempt_message(self.found))
+        first = self.payloads[0]
+        return count_usable_nodes(first.message) if isinstance(first, ev.VerdictObserved) else None
 
     @property
     def _pod_updates(self) -> list[ev.PodUpdated]:

@@ -30,6 +30,7 @@ from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, w
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
 from ganger.why.story.stop_rows import NumberedStop, stops_by_step
+from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
 MAX_MOMENTS: Final = 25
@@ -41,8 +42,31 @@ _MAX_BLAMED_WAITS: Final = 3
 _RIVAL_FINDERS: Final = {Stage.QUEUE: rivals_in_kueue, Stage.SCHEDULING: rivals_on_nodes}
 
 
+class PastCases:
+    """Builds Cases at past log positions, by replaying one State forward."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self._state: State | None = None
+
+    def case_at(self, ref: Ref, position: int) -> Case | None:
+        """Return the Case of a job, group or Pod; None if it is absent. It is valid until the next call.
+
+        For a PodGroup that does not exist yet, it is the Case of a Pod that waits for the group.
+        """
+        cluster, state = self._cluster, self._state
+        if state is None or state.position > position:
+            state = self._state = cluster.state_at(position)
+        else:
+            state = self._state = cluster.advance_state(state, position)
+        if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
+            return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
+        members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
+        return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
+
+
 class PastJob:
-    """Looks up what blocked a job at past log positions, by replaying one State forward."""
+    """Looks up what blocked a job at past log positions."""
 
     def __init__(self, excerpt: Excerpt) -> None:
         self.excerpt, cluster = excerpt, excerpt.cluster
@@ -53,9 +77,10 @@ class PastJob:
         )
         self.is_snapshot = self._only_moment is not None
         self.titles, self.first_state = GroupOrigins(cluster), cluster.log.position_before_start()
-        self._state: State | None = None
+        self._cases = PastCases(cluster)
         self._findings: dict[int, list[Finding]] = {}
         self._causes: dict[Hashable, Finding | None] = {}
+        self._usable_nodes: dict[Hashable, int | None] = {}
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
         self._stops: dict[ObjectLife, JobStops] = {}
@@ -120,22 +145,9 @@ class PastJob:
         return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, others)
 
     def case_at(self, position: int) -> Case | None:
-        """Return the job's Case at a log position; None if pruned or absent. Valid until the next call.
-
-        For a PodGroup that does not exist yet, it is the case of a Pod that waits for it.
-        """
-        cluster, ref, state = self.excerpt.cluster, self.excerpt.ref, self._state
+        """Return the job's Case at a log position; None if pruned or absent. Valid until the next call."""
         position = self._only_moment or position
-        if position < self.first_state:
-            return None
-        if state is None or state.position > position:
-            state = self._state = cluster.state_at(position)
-        else:
-            state = self._state = cluster.advance_state(state, position)
-        if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
-            return Case(cluster, state, state.at, ref).with_foreign_pods_queued()
-        members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
-        return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
+        return None if position < self.first_state else self._cases.case_at(self.excerpt.ref, position)
 
     def findings_at(self, position: int) -> list[Finding]:
         position = self._only_moment or position
@@ -151,10 +163,18 @@ class PastJob:
         )
 
     def cause_of(self, run: EventRun) -> Finding | None:
-        """Return the finding that blocked the job at these events. It is cached for similar events."""
-        cause = self._causes.get(run.similarity_key)
-        if not (cause and cause.needs_change) and len(self._moments) < MAX_MOMENTS:
-            cause = self._causes[run.similarity_key] = self.cause_at(run.settled)
+        """Return the finding that blocked the job at these events. It is cached for similar events.
+
+        Nodes can come and go all day, so another number of usable nodes may use only half of the moments.
+        """
+        key = run.similarity_key
+        cause = self._causes.get(key)
+        is_known = cause is not None and cause.needs_change
+        if is_known and self._usable_nodes[key] == run.usable_nodes:
+            return cause
+        if len(self._moments) < (MAX_MOMENTS // 2 if is_known else MAX_MOMENTS):
+            cause = self._causes[key] = self.cause_at(run.settled)
+            self._usable_nodes[key] = run.usable_nodes
         return cause
 
     def return_of_node(self, run: EventRun) -> StoredEvent | None:

@@ -42,6 +42,7 @@ def _row_names(html: str) -> list[str]:
         ("since=&until=&namespace=&object=&reason=", "big trainer small wide"),
         ("only=rejections", "big trainer wide"),
         ("reason=Insufficient+cpu", "big wide"),
+        ("cause=scheduling.resourceAbsent", "trainer"),
         ("namespace=lab", "trainer"),
         ("object=pod/small", "small"),
         ("object=pod/member", "wide"),
@@ -64,11 +65,12 @@ def test_filters_select_rows_on_all_pages(
     assert len(urls) == len(shown)
 
 
-def test_bars_count_until_the_moment_and_link_to_their_reason(decided: Api) -> None:
+def test_bars_count_until_the_moment_and_link_to_their_cause(decided: Api) -> None:
     page = Page(decided.client.get(PAGE).text)
-    assert "Insufficient cpu 2 times, 2 gangs Insufficient nvidia.com/gpu 1 time, 1 gang" in page.text
-    assert f"{PAGE}?reason=Insufficient+cpu" in page.links
-    assert "1 rejection of 1 gang" in decided.client.get(f"{PAGE}?at=-150m").text
+    assert "scheduling.resources 2 times, 2 jobs, 2 stuck such as PodGroup default/wide: " in page.text
+    assert "scheduling.resourceAbsent 1 time, 1 job, 1 stuck" in page.text
+    assert f"{PAGE}?cause=scheduling.resources" in page.links
+    assert "1 rejection of 1 job" in decided.client.get(f"{PAGE}?at=-150m").text
 
 
 def test_bars_count_only_the_end_of_a_long_log_unless_asked(
@@ -76,13 +78,13 @@ def test_bars_count_only_the_end_of_a_long_log_unless_asked(
 ) -> None:
     monkeypatch.setattr("ganger.api.pages.decisions._COUNTED_EVENTS", 2)
     page = Page(decided.client.get(PAGE).text)
-    assert "1 rejection of 1 gang" in page.text
-    assert re.search("Reasons are counted since [^.]*03:00", page.text)
+    assert "1 rejection of 1 job" in page.text
+    assert re.search("Causes are counted since [^.]*03:00", page.text)
     (link,) = (each for each in page.links if "since=" in each)
     whole = Page(decided.client.get(link).text)
-    assert "3 rejections of 3 gangs" in whole.text
+    assert "3 rejections of 3 jobs" in whole.text
     assert "counted since" not in whole.text
-    assert "1 rejection of 1 gang" in decided.client.get(f"{PAGE}?until=today+00:30").text
+    assert "1 rejection of 1 job" in decided.client.get(f"{PAGE}?until=today+00:30").text
 
 
 def test_row_has_its_event_unless_that_is_large(decided: Api, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -106,7 +108,7 @@ def test_tenant_gets_only_its_rows_and_counts(decided: Api, tmp_path: Path) -> N
     require_tokens(decided, tmp_path, ada={"namespaces": ["lab"]})
     html = decided.client.get(PAGE, headers=bearer("ada")).text
     assert _row_names(html) == ["trainer"]
-    assert "1 rejection of 1 gang" in html
+    assert "1 rejection of 1 job" in html
     assert "Insufficient cpu" not in html
     assert decided.client.get(f"{PAGE}?namespace=default", headers=bearer("ada")).status_code == 403
 
@@ -116,6 +118,30 @@ def test_record_shows_its_schedulers_words_as_text(sqlite_store: Store, api: Api
     Advising(sqlite_store, node("n1")).see(refused(pod("a"), f"0/1 nodes are available: 1 {words}."))
     api.served.cluster.refresh()
     page = Page(api.client.get(PAGE, params={"reason": words}).text)
-    assert f"Unschedulable Pod default/a {words}" in page.text
-    assert f"{words} 1 time" in page.text
+    assert "Unschedulable Pod default/a" in page.text
+    assert f"reasons {words}" in page.text
     assert "em" not in page.tags
+
+
+def test_repeats_of_a_wait_are_one_row_on_one_page(sqlite_store, api, monkeypatch):
+    record = Advising(sqlite_store, node("n1"))
+    for nodes in (1, 2, 3):
+        message = f"0/{nodes} nodes are available: {nodes} Insufficient cpu."
+        record.see(*(refused(pod(name, cpu="9"), message) for name in "ab"))
+    api.served.cluster.refresh()
+    monkeypatch.setattr("ganger.api.pages.decisions.ROWS_PER_PAGE", 1)
+    first = api.client.get(f"{PAGE}?only=rejections").text
+    (older,) = (link for link in Page(first).links if "before=" in link)
+    second = api.client.get(older).text
+    assert (_row_names(first), _row_names(second)) == (["b"], ["a"])
+    assert "stuck: it requests 9 cpu, and the largest node has only 8 3 rejections since" in Page(second).text
+    assert 'rel="next"' not in second
+
+
+def test_late_page_says_what_was_not_examined_and_offers_more_time(decided):
+    decided.served.pages.patience_s = 0
+    page = Page(decided.client.get(PAGE).text)
+    assert "Pod default/big not examined: Insufficient cpu" in page.text
+    assert "not examined 3 times" in page.text
+    (link,) = (each for each in page.links if "check=all" in each)
+    assert "not examined" not in decided.client.get(link).text

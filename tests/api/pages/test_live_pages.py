@@ -83,7 +83,7 @@ def test_decisions_page_updates_rows_and_bars_and_keeps_a_row_open(page: Page, c
     page.locator(".decisions summary").last.click()
     cluster.apply([pod("trainer", gpu=1)])
     expect(page.locator(".decisions")).to_contain_text("Pod default/trainer")
-    expect(page.locator(".reasons").get_by_text("Insufficient nvidia.com/gpu")).to_be_visible()
+    expect(page.locator(".cause-bars").get_by_text("it cannot get nvidia.com/gpu")).to_be_visible()
     expect(page.locator(".decisions pre:visible")).to_contain_text("PodGroup/default/g")
 
 

@@ -55,6 +55,7 @@ VARIANTS = {
     "from": ["1"],
     "limit": ["1"],
     "view": ["story"],
+    "explain": ["true", "true&by=cause", "true&by=job"],
 }
 """Values for the query parameters which change what an answer has."""
 

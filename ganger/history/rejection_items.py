@@ -1,0 +1,169 @@
+"""Rejections and their counts, as answers have them."""
+
+import re
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from ganger.domain.findings.finding import Outlook
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD, kind_named
+from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import count_noun
+from ganger.history.logged_rejections import LoggedRejection
+
+NOT_EXAMINED: Final = "not examined"
+
+_FIT_PATTERNS: Final = (
+    re.compile(r"minCount \((?P<minimum>\d+)\) cannot be satisfied: (?P<fitted>\d+) scheduled"),
+    re.compile(r"Resources were found for (?P<fitted>\d+) pods while (?P<minimum>\d+) are required"),
+    re.compile(
+        r"is not ready, (?P<members>\d+) Pending, (?P<minimum>\d+) minAvailable; Pending: "
+        r"(?:[^.]*?(?P<fitted>\d+) Schedulable)?"
+    ),
+)
+"""How kube-scheduler, KAI and Volcano say how many members of a gang fitted."""
+
+
+class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
+    """What `why` says about the gang at the first rejection of a wait."""
+
+    position: int
+    """The position at which the wait was examined. All rejections of one wait have the same position."""
+    job: str
+    """The subject of the job that owns the gang, or of the gang if nothing owns it."""
+    code: str
+    """The code of the main finding, such as `scheduling.resources`."""
+    outlook: Outlook | None
+    """Whether waiting could be enough then. None if the gang ran, and only further Pods waited."""
+    summary: str
+    """The main finding in a few words, with the figures of that position."""
+
+
+class Rejection(msgspec.Struct, frozen=True, kw_only=True):
+    """A scheduler has tried a gang or a single Pod, and has not placed it."""
+
+    position: int
+    """The position of the attempt, or of the first event in which another scheduler reports the rejection."""
+    time: str
+    """The time of that event, in RFC 3339."""
+    namespace: str
+    """The namespace of the gang."""
+    gang: str
+    """The subject of the group, such as `PodGroup/default/train`, or of a Pod that has no group."""
+    scheduler: str
+    """The name of the cluster's scheduler, or `ganger VERSION, rules N`."""
+    outcome: str
+    """`unschedulable`, `error`, or `waitingOnPreemption` if ganger waits for evicted Pods to end."""
+    reasons: tuple[str, ...]
+    """The reasons, such as `Insufficient cpu`, in alphabetical order."""
+    message: str
+    """The scheduler's whole message about one of the Pods, or else about the group."""
+    fitted: int | None = None
+    """How many members ran or fitted before the scheduler gave up. None if the scheduler does not say."""
+    members: int | None = None
+    """How many members the gang had; in a tree, the groups below the root. None if that is not said."""
+    minimum: int | None = None
+    """How many members the gang needed to start. None if the scheduler does not say."""
+    history: str = ""
+    """The path of the gang's history on a server."""
+    cause: RejectionCause | UnsetType | None = UNSET
+    """The cause of the rejection's wait. None if it was not examined. Left out without `explain`."""
+
+    @property
+    def fit(self) -> str:
+        """Return a text such as `2 of 3`; empty if the numbers are not known."""
+        return "" if self.fitted is None else f"{self.fitted} of {self.members or self.minimum}"
+
+
+class RejectionPage(msgspec.Struct, frozen=True, kw_only=True):
+    """A page of rejections."""
+
+    items: tuple[Rejection, ...]
+    """The rejections, the oldest first unless the request asks for another order."""
+    next: int | None
+    """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
+    notes: tuple[str, ...]
+    """Sentences about what the list leaves out, such as a pruned period."""
+
+
+class RejectionCount(msgspec.Struct, frozen=True, kw_only=True):
+    """The rejections of one cause, reason, namespace, job or gang."""
+
+    name: str
+    """The cause's code, the reason, the namespace, or the subject of the job or gang; or `not examined`."""
+    rejections: int
+    """The number of rejections. A rejection with several reasons counts for each reason."""
+    gangs: int
+    """The number of distinct gangs and single Pods among these rejections."""
+    jobs: int | UnsetType = UNSET
+    """The number of distinct jobs among these rejections. Only for a cause."""
+    stuck: int | UnsetType = UNSET
+    """How many of these `jobs` had the outlook `stuck`. Only for a cause."""
+    example: Rejection | UnsetType = UNSET
+    """A rejection of the wait that has the most rejections. Only for a cause."""
+
+
+class RejectionCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """Rejections, counted by cause, reason, namespace, job or gang."""
+
+    by: str
+    """`reason`, `namespace`, `gang`, `job` or `cause`."""
+    items: tuple[RejectionCount, ...]
+    """The counts, with the most rejections first."""
+    rejections: int
+    """The number of all selected rejections."""
+    gangs: int
+    """The number of distinct gangs and single Pods among all selected rejections."""
+    notes: tuple[str, ...]
+    """Sentences about what the counts leave out, such as a pruned period."""
+    jobs: int | UnsetType = UNSET
+    """The number of distinct jobs among all selected rejections. Only if all their jobs were looked up."""
+
+    @property
+    def total(self) -> str:
+        """Return a text such as `3 rejections of 1 job`."""
+        rejections = count_noun(self.rejections, "rejection")
+        if self.by not in ("cause", "job"):
+            return f"{rejections} of {count_noun(self.gangs, 'gang')}"
+        return f"{rejections} of {count_noun(self.jobs, 'job')}" if self.jobs else rejections
+
+
+def to_item(rejection: LoggedRejection, cause: RejectionCause | UnsetType | None) -> Rejection:
+    gang = Ref.parse(rejection.gang)
+    fit = _fit_of(rejection)
+    return Rejection(
+        position=rejection.position,
+        time=rfc3339_micro(rejection.at),
+        namespace=rejection.namespace,
+        gang=rejection.gang,
+        scheduler=rejection.scheduler,
+        outcome=rejection.outcome,
+        reasons=rejection.reasons,
+        message=rejection.message,
+        fitted=fit.fitted,
+        members=fit.members,
+        minimum=fit.minimum,
+        history=f"/ganger/v1/namespaces/{gang.namespace}/{kind_named(gang.kind).plural}/{gang.name}/history",
+        cause=cause,
+    )
+
+
+class _Fit(NamedTuple):
+    fitted: int | None = None
+    members: int | None = None
+    minimum: int | None = None
+
+
+def _fit_of(rejection: LoggedRejection) -> _Fit:
+    if rejection.gang.startswith(f"{POD.name}/"):
+        return _Fit(0, 1, 1)
+    if rejection.attempt is not None and rejection.attempt.groups:
+        root = rejection.attempt.groups[0]
+        return _Fit(None if rejection.attempt.fault else root.scheduled, root.created, root.minimum)
+    for verdict in rejection.verdicts:
+        for pattern in _FIT_PATTERNS:
+            if match := pattern.search(verdict.message):
+                return _Fit(**{name: int(number) for name, number in match.groupdict("0").items()})
+    return _Fit()

@@ -1,0 +1,133 @@
+"""An explained rejection says what `why` says at the position that it names, in each page and count."""
+
+from collections import Counter
+from random import Random
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+import ganger
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NODE, POD, kind_named
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.log.upcasters import encode_event_for_append
+from ganger.history.rejections import Paging, RejectionFilter, find_rejections
+from ganger.replay.exporting.retention import prune
+from ganger.why.question import why
+from ganger.why.rejection_causes.waits import WaitExaminer
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
+from support.objects.build import VIRTUAL_START_US, group, node, pod
+from support.paths import DATA, REPO
+from support.suite.rounds import rounds
+
+FILES = [
+    *(REPO / f"examples/incidents/{name}.jsonl" for name in ("ran-yesterday", "slow-to-end", "part-too-big")),
+    *(REPO / f"examples/clusters/{name}.json" for name in ("native", "scheduler-plugins")),
+    *(
+        DATA / f"recordings/{name}.jsonl"
+        for name in (
+            "mixed-reasons",
+            "basic-partial",
+            "composite-rejected",
+            "clusters/foreign/jobset/no-room-for-one",
+        )
+    ),
+]
+
+
+def play(log, random):
+    """Return a cluster in which gangs wait while nodes come, go and are cordoned, and a name is reused.
+
+    Only empty nodes go, since the rejections of a gang do not show that a rival has lost a member and stalls.
+    """
+    clock = VirtualClock(VIRTUAL_START_US)
+    log.append([encode_event_for_append(SchedulerConfigured(retry="byClock"), actor="test")], at=clock.now())
+    cluster = Cluster.open(log.store, log.stream, clock=clock)
+    cluster.apply([node(f"n{index}", cpu="4") for index in range(3)])
+    for number in range(8):
+        size = random.randint(2, 3)
+        if number < 4:
+            name = f"g{number}"
+            members = [
+                pod(f"{name}-{each}", cpu="4", group=name, restartPolicy="Never") for each in range(size)
+            ]
+            cluster.apply([group(name, size), *members])
+        elif "default/single" in cluster.state.pods:
+            cluster.delete([(POD, "default/single")], grace=0)
+        else:
+            cluster.apply([pod("single", cpu=random.choice("49"), restartPolicy="Never")])
+        name = f"n{random.randrange(4)}"
+        is_empty = all(each.node != name for each in cluster.state.pods.values())
+        if name in cluster.state.node_records and is_empty and random.random() < 0.3:
+            cluster.delete([(NODE, name)])
+        else:
+            cluster.apply([node(name, cpu="4") | {"spec": {"unschedulable": random.random() < 0.4}}])
+        Worker(cluster).advance(clock, clock.now() + random.randint(5, 25) * SECOND)
+    return cluster
+
+
+def ask(cluster, by=None, paging=None, **wanted):
+    examiner = WaitExaminer(cluster)
+    return find_rejections(
+        cluster, RejectionFilter(**wanted), by=by, paging=paging or Paging(), examiner=examiner
+    )
+
+
+def why_at(cluster, gang, position):
+    ref = Ref.parse(gang)
+    return why(cluster, kind_named(ref.kind), ref.key, position=position)
+
+
+def assert_is_headline(cause, answer):
+    main = answer.findings[0]
+    assert (cause.code, cause.outlook, cause.summary) == (main.code, answer.outlook or None, main.summary)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
+@settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
+@given(seed=st.integers(0))
+def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed):
+    random = Random(seed)
+    cluster = play(new_log(), random)
+    if is_pruned:
+        prune(cluster, cluster.position // 2)
+    items = ask(cluster).items
+    waits = {}
+    for item in items:
+        waits.setdefault((item.gang, item.cause), []).append(item)
+        assert item.cause.outlook == why_at(cluster, item.gang, item.position).outlook
+    assert 0 < len(waits) < len(items)
+    for (gang, cause), rejections in waits.items():
+        assert cause.position == rejections[0].position
+        assert_is_headline(cause, why_at(cluster, gang, cause.position))
+
+    index = random.randrange(len(items))
+    position = items[index].position
+    assert ask(cluster, since=str(position), paging=Paging(limit=3)).items == items[index : index + 3]
+    older = Paging(before=position, limit=3, newest_first=True)
+    assert ask(cluster, paging=older).items == items[:index][::-1][:3]
+    code = items[index].cause.code
+    assert list(ask(cluster, cause=code).items) == [each for each in items if each.cause.code == code]
+    for by, field in (("cause", "code"), ("job", "job")):
+        counts = {count.name: count.rejections for count in ask(cluster, by).items}
+        assert counts == Counter(getattr(each.cause, field) for each in items)
+
+    rows = WaitExaminer(cluster).newest_waits(RejectionFilter(), before=position, until=cluster.position)
+    folded = [(each[-1], len(each), each[0].time) for each in waits.values() if each[-1].position < position]
+    assert list(rows) == sorted(folded, key=lambda row: -row[0].position)
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
+def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
+    with ganger.open(file) as cluster:
+        items = cluster.rejections(explain=True).items
+        assert items
+        for item in items:
+            assert_is_headline(item.cause, cluster.why(item.gang, at=item.cause.position))
+            assert item.cause.code != "scheduling.minimum"  # as in the middle of a list
