@@ -8,8 +8,7 @@ from fastapi.responses import Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
-from ganger.api.access import PathRight, ResourceRight, list_pods_right, user_access_of
-from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.access import CLUSTER_KEY, PathRight, ResourceRight, list_pods_right, user_access_of
 from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import (
     ConcurrencyLimit,

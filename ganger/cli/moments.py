@@ -56,9 +56,6 @@ class MomentParam(click.ParamType):
         return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
 
 
-WindowEdgeParam = MomentParam
-
-
 class RetentionParam(click.ParamType):
     name = "AGE"
 

@@ -7,7 +7,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_note, print_text
-from ganger.cli.moments import MomentParam, WindowEdgeParam
+from ganger.cli.moments import MomentParam
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import Questions, open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
@@ -21,7 +21,7 @@ from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, WHOLE_LIST,
 @options.namespace_option
 @click.option("-A", "--all-namespaces", is_flag=True, help="Print the rejections of all namespaces.")
 @click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
-@click.option("--until", type=WindowEdgeParam(), help="End at this position, time or age.")
+@click.option("--until", type=MomentParam(), help="End at this position, time or age.")
 @click.option("--reason", metavar="TEXT", help="Print only rejections with this reason ('Insufficient cpu').")
 @click.option("--cause", metavar="CODE", help="Print only rejections with this cause (scheduling.taints).")
 @click.option(
