@@ -1,13 +1,60 @@
 """Short functions for manifests. Everything that is not given has a default."""
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from difflib import get_close_matches
+from functools import wraps
+from inspect import getfullargspec
+from typing import Any, ParamSpec, TypeVar
+
+from ganger.domain.admission.api_types.core import PodSpec
+from ganger.domain.admission.api_types.kube_scheduler import KubeSchedulerConfiguration
+from ganger.domain.admission.api_types.policy import PodDisruptionBudgetSpec
+from ganger.domain.admission.api_types.scheduling import CompositePodGroupSpec, PodGroupSpec
+from ganger.domain.admission.api_types.structs import Struct, fields_of
 
 Manifest = dict[str, Any]
 
 GPU = "nvidia.com/gpu"
 
+_P = ParamSpec("_P")
+_T = TypeVar("_T")
 
+
+def _checks_arguments(spec: type[Struct] | None = None) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
+    """Make a builder raise TypeError for a keyword that is neither its argument nor a field of `spec`.
+
+    A cluster only warns of an unknown field, so a test with a misspelt request would test something else.
+    """
+
+    def decorate(build: Callable[_P, _T]) -> Callable[_P, _T]:
+        signature = getfullargspec(build)
+        described = [*signature.args, *signature.kwonlyargs]
+        known = set(described)
+        if spec is not None:
+            known.update(field.alias for field in fields_of(spec).values())
+            described.append(f"the fields of a {spec.__name__}")
+
+        @wraps(build)
+        def checked(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+            __tracebackhide__ = True
+            for name in keywords:
+                if name not in known:
+                    hint = _suggest_nearest(name, known) or f"It takes: {', '.join(described)}."
+                    raise TypeError(f"{build.__name__}() has no argument {name!r}. {hint}")
+            return build(*arguments, **keywords)
+
+        return checked
+
+    return decorate
+
+
+def _suggest_nearest(name: str, known: Iterable[str]) -> str | None:
+    by_lower_case = {each.lower(): each for each in known}
+    nearest = get_close_matches(name.lower(), by_lower_case, 1, cutoff=0.65)
+    return f"Did you mean {by_lower_case[nearest[0]]!r}?" if nearest else None
+
+
+@_checks_arguments(PodSpec)
 def pod(
     name: str,
     *,
@@ -53,6 +100,7 @@ def pod(
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": body}
 
 
+@_checks_arguments()
 def node(
     name: str,
     *,
@@ -80,6 +128,7 @@ def node(
     }
 
 
+@_checks_arguments(PodGroupSpec)
 def group(name: str, min_count: int | None = None, *, namespace: str = "default", **spec: Any) -> Manifest:
     """A PodGroup: a gang with `min_count`, or the basic policy if that is None."""
     policy: Manifest = {"basic": {}} if min_count is None else {"gang": {"minCount": min_count}}
@@ -91,6 +140,7 @@ def group(name: str, min_count: int | None = None, *, namespace: str = "default"
     }
 
 
+@_checks_arguments(CompositePodGroupSpec)
 def composite(
     name: str, min_groups: int | None = None, *, namespace: str = "default", **spec: Any
 ) -> Manifest:
@@ -113,6 +163,7 @@ def topology_constraint(key: str) -> Manifest:
     return {"schedulingConstraints": {"topology": [{"key": key}]}}
 
 
+@_checks_arguments(PodGroupSpec)
 def group_with_pods(
     name: str,
     min_count: int | None,
@@ -120,22 +171,27 @@ def group_with_pods(
     *,
     parent: str | None = None,
     pods: Manifest | None = None,
+    namespace: str = "default",
     **spec: Any,
 ) -> list[Manifest]:
     """A PodGroup with the Pods `name-0`, `name-1`, …, one for each number of cores in `cpus`."""
     above = {} if parent is None else _parent_fields(parent)
+    pod_fields: Manifest = {"namespace": namespace, **(pods or {})}
     return [
-        group(name, min_count, **above, **spec),
+        group(name, min_count, namespace=namespace, **above, **spec),
         *(
-            pod(f"{name}-{number}", cpu=cpu * 1000, group=name, **(pods or {}))
+            pod(f"{name}-{number}", cpu=cpu * 1000, group=name, **pod_fields)
             for number, cpu in enumerate(cpus)
         ),
     ]
 
 
-def child_composite(name: str, min_groups: int | None, *, parent: str, **spec: Any) -> Manifest:
+@_checks_arguments(CompositePodGroupSpec)
+def child_composite(
+    name: str, min_groups: int | None, *, parent: str, namespace: str = "default", **spec: Any
+) -> Manifest:
     """A CompositePodGroup below the one named `parent`."""
-    return composite(name, min_groups, parentCompositePodGroupName=parent, **spec)
+    return composite(name, min_groups, namespace=namespace, parentCompositePodGroupName=parent, **spec)
 
 
 def _parent_fields(parent: str) -> Manifest:
@@ -145,6 +201,7 @@ def _parent_fields(parent: str) -> Manifest:
     }
 
 
+@_checks_arguments()
 def priority_class(name: str, value: int, policy: str = "PreemptLowerPriority") -> Manifest:
     """A PriorityClass."""
     return {
@@ -156,6 +213,7 @@ def priority_class(name: str, value: int, policy: str = "PreemptLowerPriority") 
     }
 
 
+@_checks_arguments(PodDisruptionBudgetSpec)
 def budget(name: str, *, namespace: str = "default", labels: Mapping[str, str], **spec: Any) -> Manifest:
     """A PodDisruptionBudget for the Pods with `labels`; `spec` has minAvailable or maxUnavailable."""
     return {
@@ -166,6 +224,7 @@ def budget(name: str, *, namespace: str = "default", labels: Mapping[str, str], 
     }
 
 
+@_checks_arguments(KubeSchedulerConfiguration)
 def configuration(**fields: Any) -> Manifest:
     """A KubeSchedulerConfiguration. Fields that are not given have their defaults."""
     return {

@@ -88,7 +88,7 @@ def test_printed_command_runs_in_kubectl_and_dumps_nodes_pods_and_groups(
 ) -> None:
     with serving(folder, "--no-worker") as server:
         server.post("/api/v1/nodes", node("n"))
-        server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group("g", minimum=1))
+        server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group("g", min_count=1))
         server.post("/api/v1/namespaces/default/pods", pod("a", group="g"))
         line = ganger.out("dump-command", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
         path = f"{require_kubectl().parent}{os.pathsep}{os.environ['PATH']}"

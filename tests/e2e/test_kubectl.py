@@ -140,7 +140,9 @@ def test_kubectl_cordon_taint_edit_patch_and_replace_update_objects(kubectl: Kub
     assert kubectl("replace -f q.yaml") == "pod/q replaced"
     assert kubectl.get("pod q") == before
     assert kubectl("apply --server-side -f m.yaml", code=1).startswith("Server-side apply not available")
-    kubectl.write("wrong.yaml", pod("w", colour="red"))
+    wrong = pod("w")
+    wrong["spec"]["colour"] = "red"
+    kubectl.write("wrong.yaml", wrong)
     assert kubectl("apply -f wrong.yaml", code=1).endswith(
         'strict decoding error: unknown field "spec.colour"'
     )

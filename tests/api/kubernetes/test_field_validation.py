@@ -15,13 +15,19 @@ PATCHED = (
 WARNING = '299 - "unknown field \\"spec.colour\\""'
 
 
+def _pod_with_unknown_field() -> dict[str, Any]:
+    manifest = pod("p")
+    manifest["spec"]["colour"] = 1
+    return manifest
+
+
 def _send(api: Api, method: str, mode: str | None) -> Any:
     params = {} if mode is None else {"fieldValidation": mode}
     if method == "PATCH":
         body, headers = json.dumps({"spec": {"colour": 1}}), {"Content-Type": MERGE_PATCH}
         return api.client.patch(f"{PODS}/p", content=body, headers=headers, params=params)
     path = f"{PODS}/p" if method == "PUT" else PODS
-    return api.client.request(method, path, json=pod("p", colour=1), params=params)
+    return api.client.request(method, path, json=_pod_with_unknown_field(), params=params)
 
 
 @pytest.mark.slow(one_in=2)
@@ -55,7 +61,7 @@ def test_strict_mode_rejects_unknown_fields(api: Api, method: str, expected: tup
 
 
 def test_strict_patch_ignores_unknown_fields_already_stored(api: Api) -> None:
-    api.post(PODS, pod("p", colour=1))
+    api.post(PODS, _pod_with_unknown_field())
     patch = json.dumps({"metadata": {"labels": {"a": "b"}}})
     headers = {"Content-Type": MERGE_PATCH}
     reply = api.client.patch(f"{PODS}/p?fieldValidation=Strict", content=patch, headers=headers)

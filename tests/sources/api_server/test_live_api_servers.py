@@ -60,7 +60,7 @@ def test_nodes_pods_and_groups_of_a_live_cluster_are_imported_into_log(
     server.post("/api/v1/nodes", *(node(f"n{number}") for number in range(5)))
     gang = None if isinstance(server, RealApiServer) and not server.serves_pod_groups else "g"
     if gang:
-        server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group(gang, minimum=2))
+        server.post("/apis/scheduling.k8s.io/v1beta1/namespaces/default/podgroups", group(gang, min_count=2))
     server.post("/api/v1/namespaces/default/pods", pod("a", group=gang), pod("b", group=gang))
     clock = VirtualClock(0)
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
