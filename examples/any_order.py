@@ -14,8 +14,7 @@ from hypothesis.stateful import run_state_machine_as_test
 from ganger.store.catalog import stream_names
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.testing.determinism import Processes
-from ganger.testing.machine import ClusterMachine
+from ganger.testing import ClusterMachine, Processes
 
 SETTINGS = settings(
     max_examples=10,

@@ -1,7 +1,7 @@
 """Assertions that the same log gives the same bytes: folded again, in other pieces, in other processes.
 
-A log is `Lines`, the log of a cluster in a store, or an exported log or its path. A failure is an
-AssertionError that explains itself (`failures.py`).
+Each takes a cluster or its log: see `Log` in `lines.py`. A failure is an AssertionError that explains itself
+(`failures.py`).
 """
 
 from collections.abc import Sequence

@@ -6,20 +6,25 @@ from typing import TypeAlias
 
 import msgspec
 
+from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource
+from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource, StoredLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.worker.cluster import Cluster
 
-Log: TypeAlias = ReplaySource | str | os.PathLike[str]
-"""`Lines`, the log of a cluster in a store, or an exported log or its path."""
+Log: TypeAlias = (
+    MemoryCluster | Cluster | EventLog | Sequence[ev.Event] | ReplaySource | str | os.PathLike[str]
+)
+"""A cluster in memory or in a store, its log or its events, `Lines`, or an exported log or its path."""
 
 
 class Lines:
@@ -46,7 +51,25 @@ class Lines:
 
 
 def as_replay_source(log: Log) -> ReplaySource:
-    return ArchivedLog(log) if isinstance(log, str | os.PathLike) else log
+    """Return the log that an assertion was given. Raises TypeError for a value that has no log."""
+    match log:
+        case str() | os.PathLike():
+            return ArchivedLog(log)
+        case MemoryCluster():
+            return Lines(lines_of(log))
+        case Cluster():
+            return StoredLog(log.log)
+        case EventLog():
+            return StoredLog(log)
+        case Sequence():
+            if all(isinstance(each, ev.Event) for each in log):
+                return log_from_events(log)
+        case _ if hasattr(log, "beginning"):
+            return log
+    raise TypeError(
+        f"cannot check a value of type {type(log).__name__}: pass a MemoryCluster, the `cluster` of a "
+        "ClusterMachine, a list of events, or the path of an exported log"
+    )
 
 
 def events_of(source: ReplaySource) -> list[ev.Event]:
@@ -74,13 +97,17 @@ def log_from_events(events: Sequence[ev.Event]) -> Lines:
     """Build a log from events, putting each scheduling attempt and its resulting events in one batch."""
     firsts, attempt = set(), None
     for event in events:
-        is_decided = type(event.payload).__name__ in DECISION_TYPES or isinstance(
-            event.payload, ev.ClaimPayload
-        )
-        if not (is_decided and attempt is not None and attempt.at == event.at):
+        if not (_may_be_decided(event) and attempt is not None and attempt.at == event.at):
             firsts.add(event.position)
             attempt = event if isinstance(event.payload, ev.GroupAttempted) else None
     return Lines(_encode_lines(events, firsts))
+
+
+def _may_be_decided(event: ev.Event) -> bool:
+    """Whether a decision can have written `event`. It creates claims only for extended resources."""
+    if isinstance(event.payload, ev.ResourceClaimAdded):
+        return EXTENDED_RESOURCE_ANNOTATION in manifest_in(event)["metadata"].get("annotations", {})
+    return type(event.payload).__name__ in DECISION_TYPES or isinstance(event.payload, ev.ClaimChange)
 
 
 def _encode_lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[bytes]:

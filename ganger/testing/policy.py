@@ -24,17 +24,17 @@ from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace_lost_pod
 from ganger.testing.differences import BrokenRule, Difference
 from ganger.testing.failures import assert_no_difference
-from ganger.testing.lines import log_from_events
+from ganger.testing.lines import Log, as_replay_source, events_of, initial_state_of
 
 
-def assert_policy_holds(events: Sequence[ev.Event]) -> None:
+def assert_policy_holds(events: Log) -> None:
     """Assert that a log obeys the rules of the policy `gpu`.
 
     No Pod takes capacity that is reserved for another, each eviction is allowed, and each reservation is
     needed.
     """
-    if (difference := find_gpu_policy_violation(State(), events)) is not None:
-        assert_no_difference(difference, log_from_events(events))
+    log = as_replay_source(events)
+    assert_no_difference(find_gpu_policy_violation(initial_state_of(log), events_of(log)), log)
 
 
 def find_gpu_policy_violation(state: State, events: Sequence[ev.Event]) -> Difference | None:
