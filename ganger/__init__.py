@@ -9,6 +9,7 @@ docs/architecture.md has the table of the folders. To read the code, start with 
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from ganger.domain.describing.queue_listing import QueuedEntity as QueuedEntity
     from ganger.domain.errors import GangerError as GangerError
     from ganger.domain.scheduling.cycle import decide as decide
     from ganger.domain.state.reducer import apply as apply
@@ -20,6 +21,9 @@ if TYPE_CHECKING:
     from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
     from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.library.opening import read_events as read_events
+    from ganger.library.state_views import GroupQuorum as GroupQuorum
+    from ganger.library.state_views import queue_of as queue_of
+    from ganger.library.state_views import quorum_of as quorum_of
     from ganger.replay.replay import ReplayResult as ReplayResult
     from ganger.report.totals import Report as Report
     from ganger.reproduce.reproduce import Reproduction as Reproduction
@@ -30,8 +34,10 @@ if TYPE_CHECKING:
 _MODULES = {
     "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
+    "GroupQuorum": "ganger.library.state_views",
     "LogPage": "ganger.history.log_pages",
     "OpenedCluster": "ganger.library.opened_cluster",
+    "QueuedEntity": "ganger.domain.describing.queue_listing",
     "RejectionCounts": "ganger.history.rejection_items",
     "RejectionPage": "ganger.history.rejection_items",
     "ReplayResult": "ganger.replay.replay",
@@ -44,6 +50,8 @@ _MODULES = {
     "decide": "ganger.domain.scheduling.cycle",
     "fold": "ganger.domain.state.reducer",
     "open": "ganger.library.opening",
+    "queue_of": "ganger.library.state_views",
+    "quorum_of": "ganger.library.state_views",
     "read_events": "ganger.library.opening",
 }
 

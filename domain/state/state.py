@@ -8,7 +8,7 @@ indexes of the queue. The methods here maintain the derived parts. `encode_state
 `decode_state` derives them again, for all Pods together.
 """
 
-from collections import Counter
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from types import MappingProxyType
@@ -73,6 +73,9 @@ class State:
 
     Pods and groups are keyed by `namespace/name`, nodes by name. `position` and `at` are the log position and
     the time of the last event. `other_objects` has the remaining stored objects, by kind.
+
+    Two States are equal if their `contents` are. A State is mutable, so its hash is by identity: equal States
+    are different keys of a dict.
     """
 
     def __init__(self) -> None:
@@ -123,6 +126,63 @@ class State:
         """The keys of the Pods whose records no fork shares; None if no record is shared."""
         self._time_limits: TimeLimits | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
+
+    def __eq__(self, other: object) -> bool:
+        if not isinstance(other, State):
+            return NotImplemented
+        return self is other or (self.position == other.position and self.contents() == other.contents())
+
+    __hash__ = object.__hash__
+
+    def __repr__(self) -> str:
+        return f"<State at position {self.position}>"
+
+    def contents(self) -> dict[str, object]:
+        """Return the parts that are read from events, by name, without the derived indexes and caches.
+
+        A part is an OrderedDict if its order can affect scheduling. The records are not copied.
+        """
+        return {
+            "position": self.position,
+            "at": self.at,
+            "config": self.config,
+            "pods": OrderedDict(self.pods),
+            "groups": OrderedDict(self.groups),
+            "composites": OrderedDict(self.composites),
+            "nodes": OrderedDict(
+                (name, {"record": record, "facts": self.nodes.facts(name)})
+                for name, record in self.node_records.items()
+            ),
+            "priority_classes": OrderedDict(self.priority_classes),
+            "other_objects": {kind: OrderedDict(self.other_objects[kind]) for kind in self.stored_kinds()},
+            "budgets": self.budgets,
+            "namespaces": self.nodes.pods_on_nodes.namespaces,
+            "entities": self.queue.entities,
+            "last_changes": self.queue.last_changes,
+            "absent": self.absent,
+            "observed": self.observed,
+            "listed": self.listed,
+            "read_objects": self.read_objects,
+            "vacancies": self.gpu.vacancies,
+            "lost_replicas": self.gpu.lost_replicas,
+            "holds": self.gpu.holds,
+            "turns": self.gpu.turns,
+            "setbacks": self.gpu.setbacks,
+            "jobs": self.gpu.jobs,
+            "ahead": self.gpu.ahead,
+            "failures": self.gpu.failures,
+        }
+
+    def stored_kinds(self) -> list[str]:
+        """Return the sorted kinds of `other_objects` that have objects, or whose lack of objects is a fact.
+
+        The latter are the kinds of volumes and devices: see `unread_claims.never_read_kinds`.
+        """
+        return sorted(
+            kind
+            for kind, objects in self.other_objects.items()
+            if objects or self.volume_or_device_store(kind) is not None
+        )
 
     def cached(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
         """Return the cached result of `make()` for a key; compute it again when the `stamp` differs."""

@@ -11,10 +11,11 @@ import msgspec
 import numpy as np
 
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.state.snapshots.codec import encode_state, snapshot_parts_by_name
+from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 
 _MAX_VALUE_WIDTH: Final = 300
+_KEY_ORDER: Final = "(the order of its keys)"
 MISSING: Final = "(missing)"
 
 Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "rules", "policy", "processes", "plugin"]
@@ -55,50 +56,58 @@ class Difference(NamedTuple):
         rows = [
             ("position", str(self.position)),
             ("field", self.unequal.field),
-            *zip(self.sides, map(_truncated_repr, self.unequal[1:]), strict=True),
+            *zip(self.sides, map(truncated_repr, self.unequal[1:]), strict=True),
         ]
         width = max(len(label) for label, _ in rows)
         return [self.what, *(f"  {label:<{width}}  {value}" for label, value in rows)]
 
 
-def _truncated_repr(value: object) -> str:
+def truncated_repr(value: object) -> str:
     text = MISSING if value == MISSING else repr(value)
     return text if len(text) <= _MAX_VALUE_WIDTH else f"{text[: _MAX_VALUE_WIDTH - 1]}…"
 
 
+def state_comparison_key(state: State) -> object:
+    """Return all that must not depend on how a State was computed: its contents, indexes and snapshot."""
+    return state.contents(), derived_indexes(state), encode_state(state)
+
+
+def derived_indexes(state: State) -> dict[str, object]:
+    """Return what the reducer maintains event by event, and `decode_state` must derive again."""
+    used_nodes = (*state.node_records, *state.absent)
+    return {
+        "deleting_groups": state.deleting_groups,
+        "members": state.members,
+        "pending": {name: state.pending_record_of(name) for name in state.queue.entities},
+        "ready_children": {key: state.forest.count_ready_children(key) for key in state.composites},
+        "node_usage": {name: state.nodes.pods(name) for name in used_nodes},
+        "bound_priorities": state.bound_priorities,
+        "group_priorities": state.group_priorities,
+        "nominated": state.nominated,
+        "nominated_to": {node: set(keys) for node, keys in state.nominated_to.items()},
+        "evicted": state.evicted,
+        "assumed": state.assumed,
+        "claim_gates": state.claims.gates,
+        "gpu_claims": state.gpu_claims.pods,
+        "gpu_resources": state.gpu_resources,
+        "in_use": state.gpu.in_use,
+        "terminating": state.gpu.terminating,
+    }
+
+
 def first_unequal_state_field(first: State, second: State) -> Unequal:
     """Return the first differing field of two States that are known to differ."""
-    if encode_state(first) == encode_state(second):
-        found = first_unequal_field(
-            *(
-                {
-                    name: dict(sorted(each.items()))
-                    for name, each in records_a_snapshot_must_restore(state).items()
-                }
-                for state in (first, second)
-            )
-        )
-    else:
-        found = first_unequal_field(snapshot_parts_by_name(first), snapshot_parts_by_name(second))
-    return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
+    found = unequal_parts(*(each.contents() | derived_indexes(each) for each in (first, second)))
+    return next(found, None) or Unequal("(the snapshot)", encode_state(first), encode_state(second))
 
 
-def records_a_snapshot_must_restore(state: State) -> dict[str, dict[str, Any]]:
-    """Return the State's records for direct comparison, which catches fields that snapshots omit."""
-    return {
-        "pods": state.pods,
-        "groups": state.groups,
-        "composites": state.composites,
-        "node_records": state.node_records,
-        "absent": state.absent,
-        "priority_classes": state.priority_classes,
-        "budgets": state.budgets,
-        "entities": state.queue.entities,
-        "vacancies": state.gpu.vacancies,
-        "holds": state.gpu.holds,
-        "jobs": dict(sorted(state.gpu.jobs.items())),
-        "turns": state.gpu.turns,
-    }
+def unequal_parts(first: Mapping[str, object], second: Mapping[str, object]) -> Iterator[Unequal]:
+    """Yield one differing field for each part of two States that differs: a value, or else an order."""
+    for name, part in first.items():
+        if part != second[name]:
+            fields = _unequal_fields(part, second[name], name)
+            whole_part = Unequal(name, part, second[name])
+            yield min(fields, key=lambda each: each.field.endswith(_KEY_ORDER), default=whole_part)
 
 
 def first_unequal_field(first: object, second: object) -> Unequal | None:
@@ -117,7 +126,7 @@ def _unequal_fields(first: Any, second: Any, path: str) -> Iterator[Unequal]:
             below = f"{path}.{key}".lstrip(".") if is_name else f"{path}[{key!r}]"
             yield from _unequal_fields(first.get(key, MISSING), second.get(key, MISSING), below)
         if list(first) != list(second):
-            yield Unequal(f"{path} (the order of its keys)", list(first), list(second))
+            yield Unequal(f"{path} {_KEY_ORDER}", list(first), list(second))
     elif isinstance(first, list | tuple) and isinstance(second, list | tuple):
         for index, pair in enumerate(zip_longest(first, second, fillvalue=MISSING)):
             yield from _unequal_fields(*pair, f"{path}[{index}]")

@@ -14,7 +14,7 @@ from ganger.testing.differences import (
     deep_copy_as_plain_data,
     first_unequal_field,
     first_unequal_state_field,
-    records_a_snapshot_must_restore,
+    state_comparison_key,
 )
 from ganger.testing.lines import events_of, initial_state_of
 
@@ -55,22 +55,18 @@ def find_fold_nondeterminism(source: ReplaySource, pieces: Sequence[int] = PIECE
     ]
     states = [initial_state_of(source) for _ in ways]
     for count, event in enumerate(events, 1):
-        expected = _state_comparison_key(fold(reference, (event,)))
+        expected = state_comparison_key(fold(reference, (event,)))
         for index, way in enumerate(ways):
             if count % way.size == 0 or count == len(events):
                 start = (count - 1) // way.size * way.size
                 states[index] = way.fold(states[index], events[start:count])
-                if _state_comparison_key(states[index]) != expected:
+                if state_comparison_key(states[index]) != expected:
                     pair = _earliest_differing_states(source, way, events[:count], start) or (
                         reference,
                         states[index],
                     )
                     return _build_fold_mismatch_report(way, *pair, pieces)
     return None
-
-
-def _state_comparison_key(state: State) -> object:
-    return encode_state(state), records_a_snapshot_must_restore(state)
 
 
 def _snapshot_round_trip(state: State) -> State:
@@ -92,7 +88,7 @@ def _earliest_differing_states(
         return reference, other
 
     def states_differ(pair: tuple[State, State]) -> bool:
-        return _state_comparison_key(pair[0]) != _state_comparison_key(pair[1])
+        return state_comparison_key(pair[0]) != state_comparison_key(pair[1])
 
     count = bisect_left(
         range(len(events)), True, lo=equal + 1, key=lambda each: states_differ(fold_both_ways(each))

@@ -97,21 +97,6 @@ def encode_state(state: State) -> bytes:
     return _encode(image)
 
 
-def snapshot_parts_by_name(state: State) -> dict[str, object]:
-    """Return a snapshot's contents as a dict by field name, with records by key instead of in columns."""
-    image = _to_encoded_state(state)
-    return msgspec.structs.asdict(image) | {
-        "pods": state.pods,
-        "groups": state.groups,
-        "composites": state.composites,
-        "nodes": {record.key: {"record": record, "facts": facts} for record, facts in image.nodes},
-        "entities": {entity.name: entity for entity in image.entities},
-        "read_objects": {
-            kind: dict(sorted(some.items())) for kind, some in sorted(state.read_objects.items())
-        },
-    }
-
-
 def copy_state(state: State) -> State:
     """Copy a State by encoding and decoding it, which rebuilds its indexes. Much slower than `State.fork`.
 
@@ -135,12 +120,7 @@ def _to_encoded_state(state: State) -> _EncodedState:
         composites=GroupColumns.of(list(state.composites.values())),
         nodes=[(record, state.nodes.facts(name)) for name, record in state.node_records.items()],
         priority_classes=state.priority_classes,
-        kept={
-            kind: list(objects.values())
-            for kind, objects in sorted(state.other_objects.items())
-            # See `unread_claims.never_read_kinds`.
-            if objects or state.volume_or_device_store(kind) is not None
-        },
+        kept={kind: list(state.other_objects[kind].values()) for kind in state.stored_kinds()},
         budgets=[state.budgets[key] for key in sorted(state.budgets)],
         namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),
         entities=[state.queue.entities[name] for name in sorted(state.queue.entities)],

@@ -1,20 +1,16 @@
 """The devices that are in a node's `capacity`, but not in its `allocatable`."""
 
 from collections.abc import Iterable, Sequence
-from typing import Final
-from weakref import WeakKeyDictionary
+from typing import TypeAlias
 
 from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.objects import NodeRecord
-from ganger.domain.state.state import State
 from ganger.why.case.case import Case
 
-_CAPACITY_CACHE: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
-    WeakKeyDictionary()
-)
+_CapacityCache: TypeAlias = dict[str, tuple[NodeRecord, dict[str, int]]]
 """By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
 
-The key is the current State of the cluster, which is replaced if the store goes back."""
+It belongs to the current State of the cluster, which is replaced if the store goes back."""
 
 
 def count_unhealthy_devices(case: Case, resource: str, nodes: Iterable[str]) -> dict[str, int]:
@@ -32,7 +28,8 @@ def count_unhealthy_devices(case: Case, resource: str, nodes: Iterable[str]) -> 
 
 
 def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    cache, made = _CAPACITY_CACHE.setdefault(case.cluster.state, {}), case.made or {}
+    cache = case.cluster.state.cached(_capacity_by_node, None, _CapacityCache)
+    made = case.made or {}
     capacities: dict[str, int] = {}
     unread: dict[int, NodeRecord] = {}
     for node in nodes:

@@ -1,0 +1,58 @@
+"""Read-only views of a State, for users. The State's own fields can change in any release."""
+
+from difflib import get_close_matches
+
+import msgspec
+
+from ganger.domain.describing.queue_listing import QueuedEntity, list_queue
+from ganger.domain.errors import NotFound
+from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
+from ganger.domain.state.state import State
+
+
+class GroupQuorum(msgspec.Struct, frozen=True, kw_only=True):
+    """How many members a group needs and has. The members of a composite are the groups directly below it."""
+
+    min_count: int
+    """Its `minCount` or `minGroupCount`; 1 under the basic policy."""
+    members: int
+    """The Pods that wait or are on nodes. For a composite, the groups that have their own quorum."""
+    scheduled: int
+    """The Pods on nodes. For a composite, the groups that have their own minimum on nodes."""
+    is_met: bool
+    """Whether `members` reaches `min_count`."""
+
+
+def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:
+    """Return the waiting groups and single Pods, by queue state, in the order in which they are tried.
+
+    `now` is in microseconds since 1970. By default, it is the time of the State's last event.
+    """
+    return list_queue(state, state.at if now is None else now).waiters
+
+
+def quorum_of(state: State, group: str) -> GroupQuorum:
+    """Return the quorum of `group`, such as `PodGroup/default/train` or `default/train`. Raises NotFound."""
+    found = _find_group(state, group)
+    counts = state.member_counts()
+    if found.kind == POD_GROUP:
+        members = counts.created(found.key)
+    else:
+        members = state.forest.count_ready_children(found.key)
+    return GroupQuorum(
+        min_count=found.min_count,
+        members=members,
+        scheduled=state.forest.tree(found).count_toward_minimum(counts.placed),
+        is_met=state.forest.has_quorum(found),
+    )
+
+
+def _find_group(state: State, name: str) -> Group:
+    for kind in (POD_GROUP, COMPOSITE):
+        if (group := state.groups_of_kind(kind).get(name.removeprefix(f"{kind}/"))) is not None:
+            return group
+    subjects = {each.name: each.subject for each in (*state.composites.values(), *state.groups.values())}
+    message = f'group "{name}" not found at position {state.position}'
+    if nearest := get_close_matches(name.rpartition("/")[2], subjects, 1):
+        raise NotFound(f'{message}; did you mean "{subjects[nearest[0]]}"?')
+    raise NotFound(f"{message}; name a PodGroup or CompositePodGroup as NAMESPACE/NAME")
