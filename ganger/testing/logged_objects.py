@@ -102,7 +102,7 @@ class LoggedObjects:
         self.groups: dict[str, Manifest] = {}
         self.pods: dict[str, LoggedPod] = {}
         self.entities: dict[str, LoggedEntity] = {}
-        self._has_device_classes = False
+        self._device_classes: set[str] = set()
         for event in events:
             self.read(event)
 
@@ -114,7 +114,9 @@ class LoggedObjects:
             case ev.SchedulerConfigured():
                 self.config = payload
             case ev.DeviceClassAdded():
-                self._has_device_classes = True
+                self._device_classes.add(payload.key)
+            case ev.DeviceClassDeleted():
+                self._device_classes.remove(payload.key)
             case ev.NodeAdded() | ev.NodeUpdated() if manifest:
                 self.nodes[payload.key] = manifest
             case ev.NodeDeleted():
@@ -294,7 +296,7 @@ class LoggedObjects:
         used = sum((each.requests for each in others), Counter[str]())
         for name, request in (+pod.requests).items():
             is_port = name.startswith(_PORT)
-            may_be_device = self._has_device_classes and not is_port and not allocatable.get(name)
+            may_be_device = self._device_classes and not is_port and not allocatable.get(name)
             if ("NodePorts" if is_port else "NodeResourcesFit") not in off and not may_be_device:
                 free = (1000 if is_port else allocatable.get(name, 0)) - used[name]
                 yield name, Fraction(request, 1000), Fraction(free, 1000)
@@ -315,7 +317,7 @@ class LoggedObjects:
         specs = [*(self.groups[each]["spec"] for each in groups), *(pod.spec for pod in members)]
         if (
             self.config.gpu
-            or self._has_device_classes
+            or self._device_classes
             or self.config.profile_of(first.scheduler).added_filters
             or not all(pod.is_simple for pod in (*pods, *others))
             or any(_scheduling_demands(pod) != _scheduling_demands(first) for pod in pods)

@@ -25,6 +25,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog, PositionConflict
 from ganger.domain.kube.kinds import kind_named
@@ -44,16 +45,16 @@ from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log
 from ganger.testing.actions import Action, Apply, ConfigureScheduler, Wait, perform
 from ganger.testing.determinism import Processes, assert_deterministic
-from ganger.testing.differences import Difference, Unequal, first_unequal_state_field
+from ganger.testing.differences import Difference, Unequal, first_unequal_state_field, state_comparison_key
 from ganger.testing.failures import DifferenceFound, assert_no_difference, save_log_to_file, steps
 from ganger.testing.folds import find_fold_nondeterminism
 from ganger.testing.lines import events_of
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import decide_ignoring_queue_state, entities_with_missed_retry
-from ganger.testing.policy import find_gpu_policy_violation
+from ganger.testing.policy import assert_policy_holds
 from ganger.testing.readable_actions import with_short_repr
 from ganger.testing.rules import RuleCheck
-from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, situation_steps
+from ganger.testing.situations import SITUATIONS, Decide, Overtake, Restart, Work, situation_steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -183,18 +184,24 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @_defer_first_error
     def _run_scripted_situation(self, situation: str, variant: int) -> None:
+        config = self.state.config
         for step in situation_steps(situation, variant, self.state.position):
             match step:
                 case Work():
                     self.work_until(step.seconds)
                 case Wait():
                     self.let_time_pass(step.milliseconds)
+                case Decide():
+                    if (decision := decide(self.state, self.clock.now())) is not None:
+                        self.cluster.commit(decision)
                 case Restart():
                     self.restart_from_a_snapshot(0, None)
                 case Overtake():
                     self.commit_after_newer_events(step.action, is_harmless=step.is_harmless)
                 case _:
                     self.act([step])
+        if self.state.config != config:
+            self.configure(dump_configuration(config))
 
     @rule(asked=st.lists(MACHINE_CHANGES, min_size=1, max_size=4))
     @_defer_first_error
@@ -419,7 +426,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self.settle()
         self.no_retry_is_missed()
         assert_deterministic(self._log, self._processes)
-        assert_no_difference(find_gpu_policy_violation(State(), events_of(self._log)), self._log)
+        assert_policy_holds(self._log)
 
     @property
     def _log(self) -> StoredLog:
@@ -437,7 +444,7 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def _assert_equal_states(self, what: str, other: State, side: str) -> None:
         """Fail if `other` differs from the running State; report nondeterministic folding first."""
-        if encode_state(other) != encode_state(self.state):
+        if state_comparison_key(other) != state_comparison_key(self.state):
             late = Difference(
                 what, self.state.position, first_unequal_state_field(self.state, other), ("running", side)
             )

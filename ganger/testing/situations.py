@@ -2,16 +2,23 @@
 
 Random changes seldom reach them. A situation is a list of steps, which `ClusterMachine` plays. It states no
 outcome: `rules.py` judges the log. Its Pods select nodes of its own, so it can be played in any cluster.
+
+Together, the situations reach each type of event that a simulated cluster writes. Those that exist for their
+events restart the scheduler while the objects are in their rare states. They also delete their objects in the
+end, since each object slows down all later checks, and `rules.py` judges less while there are claims.
 """
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 from random import Random
 from typing import Any, Final, TypeAlias
 
+from ganger.domain.state.gpu.policy_state import HeldNodes
 from ganger.testing.actions import Action, Apply, ChangeField, ConfigureScheduler, Delete, Wait
 from ganger.testing.manifests import (
     Manifest,
+    budget,
     child_composite,
     composite,
     configuration,
@@ -21,7 +28,13 @@ from ganger.testing.manifests import (
     pod,
     priority_class,
 )
-from ganger.testing.strategies import DEDICATED_TAINT
+from ganger.testing.sample_objects import (
+    device_objects,
+    namespace_and_workload,
+    volume_claim_spec,
+    volume_objects,
+)
+from ganger.testing.strategies import DEDICATED_TAINT, FINALIZER
 
 _POOL: Final = "example.com/pool"
 
@@ -31,6 +44,11 @@ class Work:
     """A test step: run the scheduler's worker for `seconds` of virtual time."""
 
     seconds: int = 0
+
+
+@dataclass(frozen=True)
+class Decide:
+    """A test step: commit the next decision, and let no kubelet or controller react to it yet."""
 
 
 @dataclass(frozen=True)
@@ -50,10 +68,13 @@ class Overtake:
     is_harmless: bool = False
 
 
-SituationStep: TypeAlias = Action | Wait | Work | Restart | Overtake
+SituationStep: TypeAlias = Action | Wait | Work | Decide | Restart | Overtake
 
 _WORK_PAST_BACKOFF: Final = Work(75)
 """Longer than any backoff of three Pods under the generated configurations."""
+_HOLD_SOON: Final = ConfigureScheduler(
+    configuration(ganger={"policy": "gpu", "holdAfter": "2s", "holdFactor": 0})
+)
 
 
 class _Pool:
@@ -95,6 +116,10 @@ def _build_delete_step(manifest: Manifest) -> Delete:
     return Delete(manifest["kind"], key_of(manifest), 0)
 
 
+def _with_label(manifest: Manifest, value: str = "new") -> Manifest:
+    return manifest | {"metadata": manifest["metadata"] | {"labels": {"change": value}}}
+
+
 def one_pod_short(pool: _Pool) -> Iterator[SituationStep]:
     """Yield steps that block and unblock a gang: by a missing Pod, a raised minCount, a scheduling gate."""
     group, *pods = pool.gang_manifests("gang", 2)
@@ -132,8 +157,7 @@ def one_node_short(pool: _Pool) -> Iterator[SituationStep]:
     yield from pool.backoff_and_restart_steps()
     for number, fields in enumerate(pool.random.sample(_OBSTACLES, pool.random.choice([0, 5, 5, 5]))):
         # Such a node does not wake the gang, but a change of its own PodGroup does.
-        relabeled = group | {"metadata": group["metadata"] | {"labels": {"change": str(number)}}}
-        yield _build_apply_step(pool.node("last", 1, **fields), relabeled)
+        yield _build_apply_step(pool.node("last", 1, **fields), _with_label(group, str(number)))
         yield _WORK_PAST_BACKOFF
     yield _build_apply_step(pool.node("last", 1))
     yield _WORK_PAST_BACKOFF
@@ -239,10 +263,135 @@ def late_commits(pool: _Pool) -> Iterator[SituationStep]:
     yield Work()
 
 
+def lost_node(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps that delete the node and the PodGroup of a running gang. The group waits for its Pods."""
+    host = pool.node("node", 2)
+    group, *pods = pool.gang_manifests("gang", 2)
+    yield _build_apply_step(host, group, *pods)
+    yield Work()
+    for deleted in pool.random.sample([host, group], 2):
+        yield _build_delete_step(deleted)
+        yield Restart()
+    if pool.random.random() < 0.5:
+        yield from (_field_change_step(each, "phase", "Failed") for each in pods)
+    yield _WORK_PAST_BACKOFF
+    yield from map(_build_delete_step, pods)
+
+
+def changed_objects(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps that create, change and delete the kinds of object that seldom change."""
+    objects = [
+        *namespace_and_workload(pool.name),
+        composite(pool.name, 1),
+        priority_class(pool.name, 1),
+        budget(pool.name, labels={"app": "a"}, minAvailable=1),
+    ]
+    yield from _create_and_change_steps(pool, objects)
+    yield from map(_build_delete_step, pool.random.sample(objects, len(objects)))
+
+
+def _create_and_change_steps(pool: _Pool, objects: list[Manifest]) -> Iterator[SituationStep]:
+    yield _build_apply_step(*pool.random.sample(objects, len(objects)))
+    yield _build_apply_step(*map(_with_label, objects))
+    yield Restart()
+
+
+def late_binding(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps in which a Pod with a device loses its node while it waits for a volume, then starts.
+
+    Its volume exists by then, so a second Pod waits for a volume of its own, and is bound late.
+    """
+    host = pool.node("node", 2)
+    objects = [*volume_objects(pool.name, key_of(host)), *device_objects(pool.name, key_of(host))]
+    user = pool.pod(
+        "user",
+        volumes=[{"name": "data", "persistentVolumeClaim": {"claimName": pool.name}}],
+        resourceClaims=[{"name": "gpu", "resourceClaimTemplateName": pool.name}],
+    )
+    scratch = {"volumeClaimTemplate": {"spec": volume_claim_spec(pool.name)}}
+    second = pool.pod("second", volumes=[{"name": "scratch", "ephemeral": scratch}])
+    if pool.random.random() < 0.5:
+        yield ConfigureScheduler(configuration(ganger={"policy": "gpu", "gpuResources": [pool.name]}))
+    yield from _create_and_change_steps(pool, objects)
+    yield _build_apply_step(user)
+    yield _WORK_PAST_BACKOFF
+    yield _build_apply_step(host)
+    yield Decide()
+    yield Restart()
+    yield _build_delete_step(host)
+    yield Work()
+    yield _build_apply_step(host, second)
+    yield _WORK_PAST_BACKOFF
+    yield Restart()
+    yield from map(_build_delete_step, (user, second, *reversed(objects), host))
+    yield Work()
+
+
+def lost_preemption(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which a Pod takes a victim's place, and then does not stop."""
+    host = pool.node("node", 1)
+    victim = pool.pod("victim", node=key_of(host))
+    urgent = pool.pod("urgent", priorityClassName="high")
+    squatter = pool.pod("squatter", node=key_of(host))
+    squatter["metadata"]["finalizers"] = [FINALIZER]
+    yield ConfigureScheduler(configuration(ganger={"policy": "gpu", "stuckAfter": "2s"}))
+    yield _build_apply_step(host, victim, urgent)
+    yield Work()
+    yield Restart()
+    yield _build_delete_step(victim)
+    yield _build_apply_step(squatter)
+    yield Work(15)
+    yield Restart()
+    yield _build_delete_step(squatter)
+    yield Work(3)
+    yield Restart()
+    yield _field_change_step(squatter, "release")
+    yield from map(_build_delete_step, (urgent, host))
+
+
+def futile_hold(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which higher priorities keep taking a node held for a gang."""
+    host = pool.node("node", 2, gpu=2)
+    group, *_ = pool.gang_manifests("gang", 2)
+    members = [pool.pod(suffix, gpu=1, group=group["metadata"]["name"]) for suffix in "ab"]
+    passing = [
+        pool.pod(f"high-{number}", gpu=1, priorityClassName="high", activeDeadlineSeconds=60)
+        for number in range(HeldNodes.FUTILE_AFTER + 1)
+    ]
+    yield _HOLD_SOON
+    yield _build_apply_step(host, passing[0], group, *members)
+    yield Work(3)
+    yield Restart()
+    for running, following in pairwise(passing):
+        yield _build_apply_step(following)
+        yield _build_delete_step(running)
+        yield Work(1)
+    yield Restart()
+    yield _build_delete_step(passing[-1])
+    yield Work()
+    yield from map(_build_delete_step, (*members, group, host))
+
+
+def useful_hold(pool: _Pool) -> Iterator[SituationStep]:
+    """Yield steps under the policy `gpu` in which a Pod gets the node that is held for it."""
+    host = pool.node("node", 2, gpu=2)
+    running = pool.pod("running", gpu=1, node=key_of(host), activeDeadlineSeconds=5)
+    large = pool.pod("large", gpu=2)
+    yield _HOLD_SOON
+    yield _build_apply_step(host, running, large)
+    yield Work(6)
+    yield Restart()
+    yield from map(_build_delete_step, (running, large, host))
+
+
 SITUATIONS: Final[dict[str, Callable[[_Pool], Iterator[SituationStep]]]] = {
     each.__name__: each
-    for each in (one_pod_short, one_node_short, full_node, one_group_short, rivals, retries, late_commits)
+    for each in (
+        *(lost_node, changed_objects, late_binding, lost_preemption, futile_hold, useful_hold),
+        *(one_pod_short, one_node_short, full_node, one_group_short, rivals, retries, late_commits),
+    )
 }
+"""In the order in which a run begins with them: first the situations that delete their objects."""
 
 
 def situation_steps(situation: str, variant: int, number: int) -> Iterator[SituationStep]:

@@ -247,6 +247,45 @@ def test_state_machine_detects_state_field_shared_between_forks(sqlite_store, mo
     assert failure_of(run_machine, sqlite_store).difference.unequal.field == "bound_priorities[0]"
 
 
+# Faults in rare states
+
+
+def field_found_by_machine(store, number=0):
+    with pytest.raises(DifferenceFound) as raised:
+        run_state_machine_as_test(
+            seed(number)(lambda: ClusterMachine(store)),
+            settings=settings(UNSHRUNK, report_multiple_bugs=False),
+        )
+    return raised.value.difference.unequal.field
+
+
+@pytest.mark.parametrize("number", range(rounds(1, full=10)))
+def test_state_machine_detects_a_clock_in_the_absence_of_a_node(sqlite_store, monkeypatch, number):
+    faults.clock_in_node_absence(monkeypatch.setattr)
+    assert field_found_by_machine(sqlite_store, number).startswith("absent")
+
+
+@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.parametrize(
+    ("event_type", "field"), [(ev.PodAssumed, "assumed"), (ev.PodStuck, "due_us"), (ev.NodesHeld, "holds")]
+)
+def test_state_machine_detects_a_clock_in_a_rare_event(sqlite_store, monkeypatch, event_type, field):
+    faults.clock_as_time_of(monkeypatch.setitem, event_type)
+    assert field in field_found_by_machine(sqlite_store)
+
+
+@pytest.mark.slow(ci_one_in=4)
+@pytest.mark.parametrize(
+    "field",
+    """deleting_groups absent assumed evicted gpu.holds nominated budgets gpu.terminating gpu.in_use
+    gpu.setbacks.stuck gpu.setbacks.preemptions gpu.setbacks.holds nodes.pods_on_nodes.namespaces
+    gpu.turns gpu.vacancies""".split(),
+)
+def test_state_machine_detects_a_snapshot_that_loses_a_field(sqlite_store, monkeypatch, field):
+    faults.snapshot_loses(monkeypatch.setattr, field)
+    assert field.rpartition(".")[2] in field_found_by_machine(sqlite_store)
+
+
 # The other failures
 
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from itertools import count
+from typing import get_args
 
 import pytest
 from hypothesis import Phase, seed, settings
@@ -104,6 +105,22 @@ def test_state_machine_covers_both_outcomes_of_each_kind_and_late_commits(sqlite
     assert [
         each for each in (*decisions, "NodeUpdated", "NodeDeleted", "PodEvicted", "late") if not seen[each]
     ] == []
+
+
+def test_state_machine_restarts_after_each_event_type_of_a_simulated_cluster(sqlite_store):
+    seen = set()
+
+    class Counting(ClusterMachine):
+        def restart_from_a_snapshot(self, back, seconds):
+            seen.update(each.type for each in self.cluster.log.read())
+            super().restart_from_a_snapshot(back, seconds)
+
+        def teardown(self):
+            """The other tests run the final checks."""
+
+    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1)
+    only_in_real_clusters = {each.__name__ for each in (*get_args(ev.ObservedPayload), ev.NodeRefused)}
+    assert seen == ev.PAYLOADS.keys() - only_in_real_clusters, "add a step to ganger/testing/situations.py"
 
 
 def test_machine_subclass_with_custom_actions_gets_no_built_in_scenarios(sqlite_store):

@@ -2,11 +2,14 @@
 
 import random
 import time
+from operator import attrgetter
 
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
 from ganger.domain.state import reducer
+from ganger.domain.state.objects import NodeAbsence
+from ganger.domain.state.snapshots import codec
 from ganger.domain.state.state import State
 from ganger.testing.manifests import configuration
 
@@ -70,6 +73,31 @@ def clock_in_the_reducer(setitem, read=lambda: time.time_ns() // 1000):
         state.writable_pod(payload.key).created_us = read()
 
     setitem(reducer.REDUCERS, ev.PodAdded, with_clock)
+
+
+def clock_in_node_absence(setattr_):
+    setattr_(reducer, "NodeAbsence", lambda position, _: NodeAbsence(position, time.time_ns() // 1000))
+
+
+def clock_as_time_of(setitem, event_type):
+    """The reducer of one type of event adds the microseconds of the clock to the time of the event."""
+    reduce = reducer.REDUCERS[event_type]
+
+    def with_clock(state, payload, position, at):
+        reduce(state, payload, position, at + time.time_ns() // 1000 % 1_000_000)
+
+    setitem(reducer.REDUCERS, event_type, with_clock)
+
+
+def snapshot_loses(setattr_, field):
+    decode = codec._decode_and_rebuild
+
+    def losing(*arguments):
+        state = decode(*arguments)
+        attrgetter(field)(state).clear()
+        return state
+
+    setattr_(codec, "_decode_and_rebuild", losing)
 
 
 def hash_order_in_the_reducer(setitem):
