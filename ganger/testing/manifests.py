@@ -11,16 +11,28 @@ from ganger.domain.admission.api_types.kube_scheduler import KubeSchedulerConfig
 from ganger.domain.admission.api_types.policy import PodDisruptionBudgetSpec
 from ganger.domain.admission.api_types.scheduling import CompositePodGroupSpec, PodGroupSpec
 from ganger.domain.admission.api_types.structs import Struct, fields_of
+from ganger.domain.state.stored_manifests import (
+    FOLLOWERS,
+    NEEDS_NO_POD,
+    PREFERRED_TOPOLOGY_FIELD,
+    REFUSED_BECAUSE,
+    TASK_MINIMUMS,
+)
 
 Manifest = dict[str, Any]
 
 GPU = "nvidia.com/gpu"
 
+_OWN_GROUP_FIELDS = (FOLLOWERS, NEEDS_NO_POD, PREFERRED_TOPOLOGY_FIELD, REFUSED_BECAUSE, TASK_MINIMUMS)
+"""The fields of a group's spec that ganger reads, although Kubernetes does not have them."""
+
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
 
-def _checks_arguments(spec: type[Struct] | None = None) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
+def _checks_arguments(
+    spec: type[Struct] | None = None, more_fields: Sequence[str] = ()
+) -> Callable[[Callable[_P, _T]], Callable[_P, _T]]:
     """Make a builder raise TypeError for a keyword that is neither its argument nor a field of `spec`.
 
     A cluster only warns of an unknown field, so a test with a misspelt request would test something else.
@@ -29,7 +41,7 @@ def _checks_arguments(spec: type[Struct] | None = None) -> Callable[[Callable[_P
     def decorate(build: Callable[_P, _T]) -> Callable[_P, _T]:
         signature = getfullargspec(build)
         described = [*signature.args, *signature.kwonlyargs]
-        known = set(described)
+        known = {*described, *more_fields}
         if spec is not None:
             known.update(field.alias for field in fields_of(spec).values())
             described.append(f"the fields of a {spec.__name__}")
@@ -128,7 +140,7 @@ def node(
     }
 
 
-@_checks_arguments(PodGroupSpec)
+@_checks_arguments(PodGroupSpec, _OWN_GROUP_FIELDS)
 def group(name: str, min_count: int | None = None, *, namespace: str = "default", **spec: Any) -> Manifest:
     """A PodGroup: a gang with `min_count`, or the basic policy if that is None."""
     policy: Manifest = {"basic": {}} if min_count is None else {"gang": {"minCount": min_count}}
@@ -140,7 +152,7 @@ def group(name: str, min_count: int | None = None, *, namespace: str = "default"
     }
 
 
-@_checks_arguments(CompositePodGroupSpec)
+@_checks_arguments(CompositePodGroupSpec, _OWN_GROUP_FIELDS)
 def composite(
     name: str, min_groups: int | None = None, *, namespace: str = "default", **spec: Any
 ) -> Manifest:
@@ -163,7 +175,7 @@ def topology_constraint(key: str) -> Manifest:
     return {"schedulingConstraints": {"topology": [{"key": key}]}}
 
 
-@_checks_arguments(PodGroupSpec)
+@_checks_arguments(PodGroupSpec, _OWN_GROUP_FIELDS)
 def group_with_pods(
     name: str,
     min_count: int | None,
@@ -186,7 +198,7 @@ def group_with_pods(
     ]
 
 
-@_checks_arguments(CompositePodGroupSpec)
+@_checks_arguments(CompositePodGroupSpec, _OWN_GROUP_FIELDS)
 def child_composite(
     name: str, min_groups: int | None, *, parent: str, namespace: str = "default", **spec: Any
 ) -> Manifest:

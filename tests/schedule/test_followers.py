@@ -307,8 +307,7 @@ def test_redacted_log_hides_names_in_followers_spec_and_replays(sqlite_store):
     ],
 )
 def test_invalid_followers_spec_is_rejected_as_bad_request(term, error):
-    group = manifests.group("g", 2)
-    group["spec"]["followers"] = term
+    group = manifests.group("g", 2, followers=term)
     with pytest.raises(BadRequest, match=error):
         MemoryCluster(group)
     group["metadata"] |= {"namespace": "default", "uid": "g"}
