@@ -97,16 +97,19 @@ def read_manifests(
 
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
+    from ganger.domain.workloads.jobs.pods_of_jobs import owners_of_given_pods
+
     documents: list[Document] = []
     left_out: list[dict[str, Any]] = []
     for path in paths:
         found = list(_documents_in(path, recursive=recursive))
         if if_saved_cluster and _looks_like_saved_cluster([each.value for each in found]):
             warn(f"{path} looks like a saved cluster, {if_saved_cluster} {shlex.quote(str(path))}")
-        for document in map(through, found):
+        owners = owners_of_given_pods([each.value for each in found])
+        for index, document in enumerate(map(through, found)):
             if also is not None and also(document.value):
                 documents.append(document)
-            elif is_skipped_kind(document.value):
+            elif index in owners or is_skipped_kind(document.value):
                 left_out.append(document.value)
             else:
                 documents += _expand_job_to_pods(document)

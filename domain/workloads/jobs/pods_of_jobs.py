@@ -7,6 +7,7 @@ from itertools import chain, count, islice, repeat
 from typing import Any, Final
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import POD, find_kind
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import (
@@ -87,6 +88,31 @@ def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
             pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
             pods.append(deepcopy(pod))
     return pods
+
+
+def owners_of_given_pods(manifests: Sequence[Mapping[str, Any]]) -> set[int]:
+    """Return the indexes of the jobs that own Pods among `manifests`, directly or through other objects.
+
+    Such a job, as in a dump, has made its Pods already. The manifests may be malformed.
+    """
+    indexes = {}
+    owners = {}
+    for index, manifest in enumerate(manifests):
+        if not isinstance(metadata := manifest.get("metadata"), dict):
+            continue
+        namespace = metadata.get("namespace")
+        indexes[f"{manifest.get('kind')}/{namespace}/{metadata.get('name')}"] = index
+        if isinstance(references := metadata.get("ownerReferences"), list):
+            valid = (each for each in references if isinstance(each, dict))
+            owners[index] = [f"{each.get('kind')}/{namespace}/{each.get('name')}" for each in valid]
+    found = set[int]()
+    owned = {index for index in owners if manifests[index].get("kind") == POD.name}
+    while owned:
+        owned = {
+            indexes[name] for index in owned for name in owners.get(index, ()) if name in indexes
+        } - found
+        found |= owned
+    return {index for index in found if find_kind(str(manifests[index].get("kind"))) is None}
 
 
 def roles_in_creation_order(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
