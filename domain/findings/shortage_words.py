@@ -20,7 +20,7 @@ from ganger.domain.kube.readable_amounts import format_amount, format_amount_pai
 from ganger.domain.kube.resources import POD_LIMIT_FIELD, PODS
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few, plural
 
-_MAX_TRAITS: Final = 4
+MAX_TRAITS: Final = 4
 _AT_BEST: Final = ", even after running jobs end"
 _PLURAL_VERBS: Final = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
 
@@ -63,7 +63,7 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
         if row is shortage.rows[0] or row.usable != shortage.rows[0].usable:
             yield from _node_details(shortage, row)
             yield from _holder_details(row.holders)
-    for nodes in shortage.unusable_elsewhere[:_MAX_TRAITS]:
+    for nodes in shortage.unusable_elsewhere[:MAX_TRAITS]:
         yield (f"in another {shortage.topology[-1].noun}, {describe_nodes(nodes)}",)
     for group, own in shortage.hopeless:
         yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
@@ -369,9 +369,9 @@ def _share_text(count: int, total: int) -> str:
 
 def _unusable_node_details(row: ShortageRow) -> Iterator[Phrase]:
     traits = (*row.closed, *row.too_small)
-    for nodes in traits[:_MAX_TRAITS]:
+    for nodes in traits[:MAX_TRAITS]:
         yield (describe_nodes(nodes),)
-    if others := sorted(name for nodes in traits[_MAX_TRAITS:] for name in nodes.names):
+    if others := sorted(name for nodes in traits[MAX_TRAITS:] for name in nodes.names):
         yield (describe_nodes(NodesWithTrait(tuple(others), "is", "unusable for other reasons")),)
 
 

@@ -11,15 +11,26 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ganger.domain.errors import GangerError
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.finding import Effect, Outlook
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shortage import Unit
 from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
+from ganger.reproduce.obstacles import Obstacles, obstacles_of
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
-from ganger.why.question import why_job
+from ganger.why.answer.conclusions import build_explanation
+from ganger.why.answer.explanation import Explanation
+from ganger.why.blame.search import blame_of
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.outlook.stalled_in_the_way import with_stalled_jobs_in_the_way
+from ganger.why.question import job_conclusions
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
@@ -30,7 +41,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, kw_only=True)
 class Answer:
-    """The core of what `why` says about a job. Two answers are the same if they are equal."""
+    """What `why` says about a job. Equal answers have the same main cause; `is_same_as` asks for more."""
 
     outlook: str = ""
     code: str = ""
@@ -41,9 +52,14 @@ class Answer:
     failure: str = ""
     """Why there is no answer: the message of an error, or the type and place of a crash."""
     wording: tuple[object, ...] = field(default=(), compare=False)
-    """The words of the main cause, and the counts of the job's Pods."""
+    """The words of the causes and of the last stop, and the counts of the job's Pods."""
     problems: frozenset[str] = field(default=frozenset(), compare=False)
     """The codes and effects of all findings, and the objects that were not understood."""
+    obstacles: Obstacles = field(default=Obstacles(), compare=False)
+    waiting: Ref | None = field(default=None, compare=False)
+    """A waiting Pod of the job, or else the job. None if the job needs another system, such as Kueue."""
+    is_refused: bool = field(default=False, compare=False)
+    """Whether ganger's scheduler refuses the job."""
 
     def __str__(self) -> str:
         shortage = self.resource and self._describe_shortage()
@@ -58,15 +74,21 @@ class Answer:
         shortfall, needed = format_amount_pair(scale, self.shortfall, self.needed)
         return f"short of {self.resource} by {shortfall} of {needed}"
 
+    def is_same_as(self, original: "Answer") -> bool:
+        """Return True for the same main cause, each kind of obstacle that it names, and no new obstacle."""
+        return self == original and self.obstacles.match(original.obstacles)
+
     def reads_like(self, other: "Answer") -> bool:
         """Return True if this is the `other` answer in the same words, and with no further problem."""
         return self == other and self.wording == other.wording and self.problems <= other.problems
 
 
-def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int | None = None) -> Answer:
+def answer_of(case: Case) -> Answer:
     """Ask `why`, without remedies. A crash is an answer, too; a GangerError is raised."""
     try:
-        explanation = why_job(cluster, job, position=position, now=now)
+        case = case.with_foreign_pods_queued()
+        concluded = job_conclusions(case, None)
+        explanation = build_explanation(concluded, Audience(case.ref.namespace))
     except GangerError:
         raise
     except Exception as error:  # noqa: BLE001 - the crash is what is reproduced
@@ -78,8 +100,11 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
     answer = replace(
         answer,
         code=main.code,
-        wording=(explanation.job, main.summary, main.clauses),
+        wording=tuple(_words_of(explanation)),
         problems=frozenset(f"{each.code} {each.status}" for each in explanation.findings),
+        obstacles=obstacles_of(case, concluded),
+        waiting=_pod_to_rerun(case),
+        is_refused=case.unit is not None and case.unit.scheduling_state is SchedulingState.REFUSED,
     )
     if not (shortage := main.shortage):
         return answer
@@ -89,11 +114,42 @@ def answer_of(cluster: Cluster, job: Ref, position: int | None = None, now: int 
     )
 
 
+def _words_of(explanation: Explanation) -> Iterator[object]:
+    yield explanation.job, explanation.object.kind
+    main, *others = explanation.findings
+    yield main.summary, main.clauses
+    yield from (each.text for each in others if each.is_blocking)
+    yield from (each.summary for each in others if each.status is Effect.WOULD_BLOCK)
+    if explanation.stops and explanation.stop_summary:
+        last = explanation.stops[-1]
+        yield last.time, last.text, explanation.stop_summary.waits_after
+
+
+def _pod_to_rerun(case: Case) -> Ref | None:
+    if case.unit is None or not isinstance(case.unit.reported.gang_system, PodLabelGangAdapter | None):
+        return None
+    return next((Ref.parse(pod.subject) for pod in case.job.pending), case.ref)
+
+
+def culprits_of(case: Case, answer: Answer) -> set[Ref]:
+    """Return the objects that `why` names under "Changed". Some of them may no longer exist."""
+    culprits = set[Ref]()
+    if answer.outlook != Outlook.STUCK:
+        return culprits
+    case = case.with_foreign_pods_queued()
+    budget = SearchBudget()
+    with budget.catching_errors("changes to undo"):  # then `why` names no change either
+        for change in blame_of(case, with_stalled_jobs_in_the_way(case, findings_of(case)), budget).changes:
+            culprits.update(filter(None, (change.ref, change.last_run)))
+            culprits.update(Ref.parse(f"Pod/{key}") for key in change.pods)
+    return culprits
+
+
 def answer_of_dump(dump: Mapping[str, Any], job: Ref) -> Answer:
     """Return the answer that `why -f` gives for a file with `dump`, or its failure."""
     try:
         with open_dump(dump, job.kind) as (cluster, not_understood):
-            answer = answer_of(cluster, job)
+            answer = answer_of(Case(cluster, cluster.state.fork(share_pods=False), cluster.clock.now(), job))
     except GangerError as error:
         return Answer(failure=str(error))
     except Exception as error:  # noqa: BLE001 - the crash is what is reproduced

@@ -15,12 +15,17 @@ from ganger.worker.cluster import Cluster
 class Belonging:
     """Sorts objects, given by their indexes, into `jobs`, `nodes` and `others`, which may be removed.
 
-    Objects that owners or a gang connect are one job. The asked job, and the nodes of its Pods, are left out.
-    An Event goes with its object, and is also among the `others`.
+    Objects that owners or a gang connect are one job. The asked job, the `culprits`, and the nodes of their
+    Pods are left out. An Event goes with its object, and is also among the `others`.
     """
 
     def __init__(
-        self, cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]], job: Ref
+        self,
+        cluster: Cluster,
+        state: State,
+        objects: Sequence[Mapping[str, Any]],
+        job: Ref,
+        culprits: Collection[Ref],
     ) -> None:
         self._parents: dict[Ref, Ref] = {}
         for one, other in _links(cluster, state, objects):
@@ -33,15 +38,20 @@ class Belonging:
                 on_node[node].add(index)
         events = {index for index, each in enumerate(objects) if each["kind"] == "Event"}
         own = families.pop(self._root_of(_as_in_manifest(job)), set()) - events
+        blamed = set(map(_as_in_manifest, culprits))
+        self.culprits = {index for index, each in enumerate(objects) if _subject_of(each) in blamed} - events
         roots = (self._root_of(_as_in_manifest(each)) for each in all_jobs(cluster, state, None))
-        self.jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
+        jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
+        self.jobs = list(filter(self.culprits.isdisjoint, jobs))
+        own |= self.culprits
         # The emptiest nodes tend to decide the answer. Side by side, they let large halves go.
         self.nodes = sorted(filter(own.isdisjoint, on_node.values()), key=len)
         self._pods = {index for index, each in enumerate(objects) if each["kind"] == POD.name}
         ended = {index for index in self._pods if state.pods[_subject_of(objects[index]).key].terminal}
         placed = set[int]().union(*on_node.values()) - ended  # most Pods of a long log have ended
         self.jobs_without_nodes = list(filter(placed.isdisjoint, self.jobs))
-        in_jobs = own.union(*self.jobs) - events
+        self.own = own
+        in_jobs = own.union(*jobs) - events
         self.others = [
             {index}
             for index, each in enumerate(objects)

@@ -17,6 +17,7 @@ _ALWAYS_KEPT: Final = frozenset(
         ("spec", "nodeName"),
         ("spec", "schedulingGroup"),
         ("spec", "suspend"),
+        ("spec", "unschedulable"),
         ("status", "phase"),
     }
 )
@@ -54,6 +55,8 @@ def optional_fields(objects: Collection[Mapping[str, Any]]) -> list[FieldPath]:
     needed |= {(owner.get("kind"), "metadata", "uid") for owner in owners}
     requested = {path[-1] for path in paths if path[-2] in ("requests", "limits")}
     needed |= {("Node", "status", "allocatable", resource) for resource in ("pods", *requested)}
+    if ("Node", "spec", "taints") in paths:  # a cordon or a selector can hide a taint from the answer
+        needed |= {path for path in paths if path[-1] == "tolerations"}
     needed |= {path[:2] for path in needed}
     return sorted(path for path in paths - needed if path[-1] not in _ONLY_THINNED)
 

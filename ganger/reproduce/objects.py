@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
-from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, WORKLOAD
+from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, PRIORITY_CLASS, WORKLOAD
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.objects import Group, Pod
@@ -72,7 +72,7 @@ def _objects_of(cluster: Cluster, state: State) -> list[dict[str, Any]]:
     events = sorted(state.read_objects.get(KUBE_EVENT.name, {}).values(), key=lambda each: each.revision)
     reports = [restore_event(each.manifest) for each in events]
     verdicts = newest_verdicts(cluster, state)
-    for kind in KINDS:
+    for kind in dict.fromkeys((PRIORITY_CLASS, *KINDS)):  # `apply` needs a class before its Pods
         records = records_of(state, kind.name).values()
         manifests = cluster.manifests_at([record.manifest for record in records])
         for record in records:

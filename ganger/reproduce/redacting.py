@@ -18,9 +18,10 @@ from ganger.domain.observing.read_redactor import ReadRedactor
 from ganger.domain.state.state import State
 from ganger.domain.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
 from ganger.replay.exporting.redact import STREAM, CannotRedact, build_redactor
-from ganger.reproduce.answers import answer_of_dump, open_dump
+from ganger.reproduce.answers import answer_of_dump, culprits_of, open_dump
 from ganger.reproduce.objects import dump_of
 from ganger.reproduce.reproduce import answer_to_reproduce, require_answer
+from ganger.why.case.case import Case
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -43,12 +44,15 @@ _COUNT_OR_SWITCH: Final = re.compile(r"\d{1,5}|true|false")
 
 
 @contextmanager
-def open_redacted(cluster: Cluster, state: State, now: int, job: Ref) -> Iterator[tuple[Cluster, Ref]]:
-    """Yield a cluster with the redacted objects of `state`, and the job's pseudonym.
+def open_redacted(
+    cluster: Cluster, state: State, now: int, job: Ref
+) -> Iterator[tuple[Cluster, Ref, set[Ref]]]:
+    """Yield a cluster with the redacted objects of `state`, and the pseudonyms of the job and its culprits.
 
     Raises NotReproducible, and CannotRedact if the pseudonyms change the job's answer.
     """
-    wanted = answer_to_reproduce(cluster, state, now, job)
+    case = Case(cluster, state, now, job)
+    wanted = answer_to_reproduce(case)
     dump = dump_of(cluster, state, now)
     require_answer(dump, job, wanted)
     with open_dump(dump, job.kind) as (listed, _):
@@ -63,7 +67,8 @@ def open_redacted(cluster: Cluster, state: State, now: int, job: Ref) -> Iterato
                 f'the answer for {job.kind} {job.key} is "{wanted}", but without names and messages it is'
                 f' "{answer}": leave out --redact, and edit the result before you share it'
             )
-        yield redacted, pseudonym
+        culprits = {Ref.parse(redactor.redact_subject(each.subject)) for each in culprits_of(case, wanted)}
+        yield redacted, pseudonym, culprits
 
 
 class _ObjectRedactor(ReadRedactor):

@@ -3,11 +3,12 @@
 Each trial writes a dump and asks it as `why -f` does. A job or a node goes if the answer stays the same.
 Anything else goes only if the cause also keeps its words and no problem is added: without its queue or its
 claim, a job could have the same cause code for a reason that the real cluster never had.
+Nor does it go if `ganger apply` needs it, or if `ganger run` would no longer reject the job.
 """
 
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
@@ -20,11 +21,12 @@ from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
-from ganger.reproduce.answers import Answer, answer_of, answer_of_dump
+from ganger.reproduce.answers import Answer, answer_of, answer_of_dump, culprits_of
 from ganger.reproduce.belonging import Belonging
 from ganger.reproduce.fields import FieldPath, optional_fields, without_fields
 from ganger.reproduce.objects import dump_of
-from ganger.why.case.case import SCHEDULED_KINDS
+from ganger.reproduce.rerun import Rerun, completed_for_admission, rerun
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.disagreements.halving import drop_unneeded
 from ganger.why.question import resolve_kind_in_log
 from ganger.worker.cluster import Cluster
@@ -51,6 +53,8 @@ class Reproduction:
     objects_before: int
     trials: int
     stopped_by: Literal["deadline", "interrupt"] | None = None
+    rerun_note: str = ""
+    """For a Pod or native group, why `apply` and `run` do not give its rejection. Empty if they do."""
 
 
 def reproduce(
@@ -59,28 +63,46 @@ def reproduce(
     now: int,
     job: Ref,
     *,
+    culprits: Collection[Ref] | None = None,
     deadline: float | None = None,
     on_progress: Callable[[int, int], None] = lambda trials, objects: None,
 ) -> Reproduction:
     """Return the smallest dump with the answer that `job` has in `state` at `now`.
 
+    The `culprits` stay with all their fields. By default, they are what `why` names under "Changed".
     After `deadline` seconds, or on KeyboardInterrupt, return the smallest so far. `on_progress` gets the
     numbers of trials and of remaining objects. Raises NotReproducible, and the GangerErrors of `why`.
     """
     end = math.inf if deadline is None else time.monotonic() + deadline
-    wanted = answer_to_reproduce(cluster, state, now, job)
+    case = Case(cluster, state, now, job)
+    wanted = answer_to_reproduce(case)
+    if culprits is None:
+        culprits = culprits_of(case, wanted)
     dump = dump_of(cluster, state, now)
-    search = _Search(dump, job, require_answer(dump, job, wanted), end, on_progress)
+    belonging = Belonging(cluster, state, dump["items"], job, culprits)
+    search = _Search(dump, job, require_answer(dump, job, wanted), belonging, now, end, on_progress)
     stopped_by: Literal["deadline", "interrupt"] | None = None
     try:
-        search.run(Belonging(cluster, state, dump["items"], job))
+        search.run()
     except _DeadlinePassed:
         stopped_by = "deadline"
     except KeyboardInterrupt:
         stopped_by = "interrupt"
     smallest = dump | {"items": list(search.objects.values())}
     answer = require_answer(smallest, job, wanted)
-    return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by)
+    note = _describe_failed_rerun(search.rerun, answer)
+    return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by, note)
+
+
+def _describe_failed_rerun(result: Rerun | None, answer: Answer) -> str:
+    if result is None:
+        return ""
+    if result.faults:
+        _, fault = min(result.faults)
+        return f"`ganger apply` refuses this List: {fault}"
+    if not result.is_rejected and (answer.is_refused or result.outcome):
+        return "`ganger run` may not reject this job: `ganger apply` takes no scheduler, policy or controller"
+    return ""
 
 
 def require_pod_or_group(state: State, kind: Kind, key: str) -> Ref:
@@ -93,9 +115,10 @@ def require_pod_or_group(state: State, kind: Kind, key: str) -> Ref:
     return Ref.parse(f"{kind.name}/{key}")
 
 
-def answer_to_reproduce(cluster: Cluster, state: State, now: int, job: Ref) -> Answer:
-    """Return the answer of `job`. Raises NothingToReproduce if `why` finds no cause."""
-    answer = answer_of(cluster, job, state.position, now)
+def answer_to_reproduce(case: Case) -> Answer:
+    """Return the job's answer. Raises NothingToReproduce if `why` finds no cause."""
+    job = case.ref
+    answer = answer_of(case)
     if answer == Answer():
         raise NothingToReproduce(
             f"{job.kind} {job.key} does not wait, so there is no cause to reproduce: {_AT_HINT}"
@@ -126,33 +149,58 @@ class _Search:
         dump: dict[str, Any],
         job: Ref,
         answer: Answer,
+        belonging: Belonging,
+        now: int,
         end: float,
         on_progress: Callable[[int, int], None],
     ) -> None:
         self.objects: dict[int, dict[str, Any]] = dict(enumerate(dump["items"]))
         self.trials = 0
+        self.rerun: Rerun | None = None
         self._dump = dump
         self._job = job
+        self._original = answer
         self._answer = answer
+        self._belonging = belonging
+        self._now = now
         self._end = end
         self._on_progress = on_progress
         self._answers: dict[bytes, Answer] = {}
 
-    def run(self, belonging: Belonging) -> None:
+    def run(self) -> None:
         """Remove objects and fields until nothing more can go."""
+        belonging = self._belonging
         # In a full cluster, no running job can go without freeing room. To try each would read the whole
         # cluster once for each job. So they are first tried all at once, and then with their nodes.
         self._remove([set[int]().union(*belonging.jobs)])
         self._remove(belonging.jobs_without_nodes)
         self._remove(belonging.nodes, along=belonging.jobs_emptied)
+        self._make_applicable()
         before = None
         while before != self.objects:
             before = self.objects
             self._remove(belonging.jobs)
             self._remove(belonging.nodes)
-            self._remove(belonging.others, same_words=True)
-            if before == self.objects:
-                self._drop_fields()
+            self._remove_others()
+        # From here on the nodes stay: without some of its fields, the job could seem to need fewer nodes.
+        before = None
+        while before != self.objects:
+            before = self.objects
+            self._drop_fields()
+            self._remove_others()
+
+    def _make_applicable(self) -> None:
+        """Add what `apply` needs, and drop what it refuses of other jobs, such as a Workload of Kueue."""
+        if (waiting := self._original.waiting) is None:
+            return
+        self._try(completed_for_admission(self.objects), same_words=False)
+        self.rerun = rerun(self.objects, waiting, self._now)
+        refused = {index for index, _ in self.rerun.faults} - self._belonging.own
+        self._remove([{index} for index in sorted(refused)])
+
+    def _remove_others(self) -> None:
+        added = [{index} for index in self.objects if index < 0]
+        self._remove([*added, *self._belonging.others], same_words=True)
 
     def _remove(
         self,
@@ -184,7 +232,8 @@ class _Search:
 
     def _try_fields(self, paths: set[FieldPath], kept: Sequence[FieldPath]) -> bool:
         thinner = without_fields(self.objects.values(), paths.difference(kept))
-        return self._try(dict(zip(self.objects, thinner, strict=True)), same_words=True)
+        whole = {index: self.objects[index] for index in self._belonging.culprits}
+        return self._try(dict(zip(self.objects, thinner, strict=True)) | whole, same_words=True)
 
     def _try(self, objects: dict[int, dict[str, Any]], *, same_words: bool) -> bool:
         """Take `objects` as the smallest so far, and return True, if they give the answer."""
@@ -197,8 +246,13 @@ class _Search:
             self._answers[digest] = answer_of_dump(self._dump | {"items": msgspec.Raw(items)}, self._job)
             self.trials += 1
         answer = self._answers[digest]
-        is_same = answer.reads_like(self._answer) if same_words else answer == self._answer
-        if is_same:
-            self.objects = objects
-            self._answer = answer
-        return is_same
+        if not answer.is_same_as(self._original) or (same_words and not answer.reads_like(self._answer)):
+            return False
+        if self.rerun is not None and self._original.waiting is not None:
+            result = rerun(objects, self._original.waiting, self._now)
+            if not result.is_as_good_as(self.rerun):
+                return False
+            self.rerun = result
+        self.objects = objects
+        self._answer = answer
+        return True

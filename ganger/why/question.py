@@ -84,7 +84,7 @@ def why_job(
     """
     with _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at):
         return _build_explanation(
-            cluster, state, at, _job_conclusions(Case(cluster, state, at, ref, level), budget), sees
+            cluster, state, at, job_conclusions(Case(cluster, state, at, ref, level), budget), sees
         )
 
 
@@ -160,7 +160,7 @@ def _run_checks(case: Case, budget: _Budget = None) -> Conclusions:
     return conclusions_of(case, findings_with_remedies(case, budget))
 
 
-def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
+def job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     """Run all checks on a job. For a deleted job, first report what blocked it before the deletion."""
     cluster, now = case.cluster, _run_checks(case, budget)
     deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)

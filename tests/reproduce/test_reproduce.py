@@ -11,6 +11,7 @@ from ganger.cli.settings import ObservedCluster
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.history.lookup.jobs import all_jobs
+from ganger.reproduce.answers import answer_of_dump
 from ganger.reproduce.reproduce import NotReproducible, reproduce
 from ganger.why import question
 from support.commands.cli_world import Ganger
@@ -97,6 +98,12 @@ def names_of(dump, kind):
     return [each["metadata"]["name"] for each in dump["items"] if each["kind"] == kind]
 
 
+def culprits_in(ganger, dump, job):
+    changes = json.loads(ganger("why", job.subject, "-f", saved(dump), "-o", "json").out).get("changes", ())
+    refs = (Ref.parse(each["object"]) for each in changes)
+    return {(ref.kind, ref.namespace, ref.name) for ref in refs}
+
+
 @pytest.mark.slow(ci_one_in=60)
 @pytest.mark.parametrize("name", SAVED)
 def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, name):
@@ -111,9 +118,13 @@ def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, nam
         assert own <= set(map(name_of, small["items"]))
         # The jobs of its gang stay too, even if the label that joined them is then removed.
         of_gang = set().union(*(names for names in jobs.values() if names & jobs[job]))
-        for names in filter(of_gang.isdisjoint, [*whole_jobs_of(small), *nodes_with_pods(small)]):
-            fewer = [each for each in small["items"] if name_of(each) not in names]
-            assert printed_answer(ganger, small | {"items": fewer}, job) != answer, names
+        needed = of_gang | culprits_in(ganger, dump, job)
+        # Jobs and nodes are judged with all their fields, which show the obstacles behind the cause.
+        whole = reduced(dump, job, deadline=0)
+        kept = set(map(name_of, small["items"]))
+        for names in filter(needed.isdisjoint, [*whole_jobs_of(small), *nodes_with_pods(small)]):
+            fewer = [each for each in whole.dump["items"] if name_of(each) in kept - names]
+            assert not answer_of_dump(small | {"items": fewer}, job).is_same_as(whole.answer), names
 
 
 def gang(name, *nodes):

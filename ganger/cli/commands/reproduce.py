@@ -51,8 +51,9 @@ def command(
     """Print the fewest objects that still give the answer of `why` for a job.
 
     The result is a List in YAML, which `why -f` reads. It gives the same outlook, cause and shortage, or the
-    same crash. Like a dump, it has no Secret, `env` or command line. Exit code 2: the job has started, or
-    objects cannot hold its cause.
+    same crash. It keeps an example of each obstacle, and what `why` names under "Changed". For Pods and
+    native groups, `apply -f` takes the List, and `run` gives the rejection. Like a dump, it has no Secret,
+    `env` or command line. Exit code 2: the job has started, or objects cannot hold its cause.
     """
     from ganger.cli.source.local_questions import LocalQuestions
     from ganger.reproduce.reproduce import NotReproducible
@@ -97,6 +98,8 @@ def _print_summary(reproduction: "Reproduction") -> None:
     if reproduction.stopped_by is not None:
         cause = "the deadline has passed" if reproduction.stopped_by == "deadline" else "interrupted"
         print_note(f"{cause}: this is the smallest List so far; reproduce from it to go on")
+    if reproduction.rerun_note:
+        print_note(reproduction.rerun_note)
     job = reproduction.job
     question = f"ganger why {job.kind.lower()}/{job.name} -n {job.namespace} -f FILE"
     print_note(f"`{question}` gives the same answer: {reproduction.answer}")

@@ -74,15 +74,18 @@ class LocalQuestions:
         state = cluster.state_at(position)
         job = asked if isinstance(asked, Ref) else require_pod_or_group(state, *asked)
         with ExitStack() as opened:
+            culprits = None
             if redact:
-                cluster, job = opened.enter_context(open_redacted(cluster, state, now, job))
+                cluster, job, culprits = opened.enter_context(open_redacted(cluster, state, now, job))
                 state = cluster.state
             bar = opened.enter_context(progress_bar("reducing"))
 
             def show_progress(trials: int, objects: int) -> None:
                 bar(trials, title=f"reducing: {objects} objects left; trials")
 
-            return reproduce(cluster, state, now, job, deadline=deadline, on_progress=show_progress)
+            return reproduce(
+                cluster, state, now, job, culprits=culprits, deadline=deadline, on_progress=show_progress
+            )
 
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""

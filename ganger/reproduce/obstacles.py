@@ -1,0 +1,193 @@
+"""The kinds of obstacle that stop a job: those that `why` names, and those that are hidden behind them.
+
+A kind is a text such as `scheduling.resources: a node is cordoned`. It has no name or number of nodes or
+jobs, so one example gives the same text as a thousand.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.phrase import refs_in
+from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.findings.shortage import Horizon, NodeShortage, NodesWithTrait, ShortageRow, Unit
+from ganger.domain.findings.shortage_words import MAX_TRAITS
+from ganger.domain.kube.label_difference import find_unmet_node_labels
+from ganger.domain.kube.node_selectors import SelectorTerm
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.taints import Toleration
+from ganger.why.answer.conclusions import Conclusions
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import plan_job_with_all_pods
+from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
+from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
+from ganger.why.checks.shortage.record import exceeds_empty_nodes
+
+_FIGURE_IN_TRAIT: Final = re.compile(r"^(only|at most) \S+( \w*B\b)?|^\d+|s?( each)?$")
+_COUNTED_JOBS: Final = re.compile(r"(at least )?\d[\d,]* (later )?jobs?")
+_LABEL_VALUES: Final = re.compile(r" \([^;]*|; label .*")
+
+
+class Obstacles(NamedTuple):
+    """`named` are the kinds that the answer shows. `present` also has the kinds that it does not show."""
+
+    named: frozenset[str] = frozenset()
+    present: frozenset[str] = frozenset()
+
+    def match(self, original: "Obstacles") -> bool:
+        """Return True if no kind is lost that the `original` names, and no kind is new."""
+        return original.named <= self.named and self.present <= original.present
+
+
+def obstacles_of(case: Case, concluded: Conclusions) -> Obstacles:
+    named = set[str]()
+    hidden = set(_lacks_on_empty_nodes(case))
+    for finding in concluded.findings:
+        if finding.status is Effect.CLEARED:
+            continue
+        cause = f"{finding.code} {finding.status}"
+        if finding.is_detail or finding.repeats or finding.status is Effect.UNKNOWN:
+            hidden.add(cause)
+        else:
+            named.add(cause)
+            named.update(f"{finding.code}: {kind}" for kind in _kinds_in_finding(finding, concluded))
+        if isinstance(finding.shortage, NodeShortage):
+            hidden.update(f"{finding.code}: {kind}" for kind in _kinds_behind(finding.shortage))
+    return Obstacles(frozenset(named), frozenset(named | hidden))
+
+
+# What the answer names
+
+
+def _kinds_in_finding(finding: Finding, concluded: Conclusions) -> Iterator[str]:
+    yield _COUNTED_JOBS.sub("jobs", finding.standing)
+    yield from (f"a {ref.kind}" for ref in refs_in((finding.summary, *finding.clauses)))
+    if isinstance(finding.shortage, NodeShortage):
+        yield from _kinds_in_node_shortage(finding.shortage)
+    elif isinstance(finding.shortage, QuotaShortage):
+        yield from _kinds_in_quota_shortage(finding.shortage)
+    elif finding.stage is Stage.SCHEDULING:
+        yield from (each.reason for refused in concluded.analysis.refused for each in refused.shape.nodes)
+
+
+def _kinds_in_node_shortage(shortage: NodeShortage) -> Iterator[str]:
+    for row in shortage.rows:
+        yield f"{row.resource} for {row.room[shortage.horizon]} of {row.needed}, {shortage.horizon}"
+        yield from _kinds_in_row(row)
+    for topology in shortage.topology:
+        yield f"it must be in one {topology.key}"
+        if topology.passed_over:
+            yield f"a {topology.key} with more room is too small"
+        if topology.unlabelled:
+            yield f"a node lacks the label {topology.key}"
+    yield from _kinds_of_nodes(shortage.unusable_elsewhere[:MAX_TRAITS])
+    yield from (f"{group.name} never has room" for group, _ in shortage.hopeless)
+
+
+def _kinds_in_row(row: ShortageRow) -> Iterator[str]:
+    yield from _kinds_of_nodes((*row.closed, *row.too_small)[:MAX_TRAITS])
+    if row.unmet_labels:
+        yield _LABEL_VALUES.sub("", row.unmet_labels)
+    if row.reserved:
+        yield "a node is reserved"
+    if row.nearest:
+        yield f"a node has only a part of the {row.resource} free"
+    for holder in row.holders:
+        if holder.job is not None:
+            yield f"a {'service' if holder.is_service else 'job'} uses {holder.resource}"
+
+
+def _kinds_of_nodes(traits: Sequence[NodesWithTrait]) -> Iterator[str]:
+    return (f"a node {each.verb} {_FIGURE_IN_TRAIT.sub('', each.trait)}" for each in traits)
+
+
+def _kinds_in_quota_shortage(shortage: QuotaShortage) -> Iterator[str]:
+    for row in shortage.rows:
+        horizon = shortage.horizon_of(row)
+        quota = f"{row.resource} {row.flavor}"
+        yield f"{quota} for {row.room[horizon]} of {row.needed}, {horizon}"
+        if row.shared is not None and row.shared.kept:
+            yield f"a lendingLimit keeps {quota}"
+        if horizon is Horizon.IF_EMPTY:
+            continue
+        yield from (f"{'an idle' if each.remark else 'a'} job uses {quota}" for each in row.holders.values())
+        if row.services:
+            yield f"a service uses {quota}"
+        if row.unread:
+            yield f"Pods that were not read use {quota}"
+        if row.shared is not None and row.shared.borrowed:
+            yield f"a queue has borrowed {quota}"
+
+
+# What would stop the job next
+
+
+def _kinds_behind(shortage: NodeShortage) -> Iterator[str]:
+    for row in shortage.rows:
+        yield from _kinds_of_nodes((*row.closed, *row.too_small))
+        room_if_repaired = row.room.get(Horizon.IF_EMPTY, row.needed) + row.unusable_count
+        if row.too_small and row.unit is not Unit.AMOUNT and room_if_repaired < row.needed:
+            yield f"too few nodes, even if each had enough {row.resource}"
+
+
+def _lacks_on_empty_nodes(case: Case) -> Iterator[str]:
+    """Yield what the job would still lack without other jobs, as its constraints are lifted one by one."""
+    plan = plan_job_with_all_pods(case)
+    if plan.entity is None or not plan.pods:
+        yield "its need for nodes is not known"
+        return
+    state = plan.trial.state
+    needs = {"one Pod": [demand_of_pods(case, plan.pods[:1], 1)]}
+    if plan.entity.is_pod or plan.entity.gate is not None:
+        pods = max(plan.pods, case.job.pending, key=len)
+        needs["the job"] = [demand_of_pods(case, pods, len(pods))]
+    else:
+        needs["the job"] = demands_of_entity(case, state, plan.entity)
+    capacity = NodeCapacity(state.nodes.usage_for_cycle())
+
+    steps: dict[str, Callable[[Demand], Demand]] = {
+        "other jobs": lambda demand: demand,
+        "unmet labels": lambda demand: _with_shapes(demand, partial(_with_meant_labels, capacity)),
+        "taints and cordons": lambda demand: _with_shapes(demand, _tolerating_all),
+        "topology": lambda demand: Demand(pod_sets=tuple(demand.all_pod_sets), running=demand.running),
+    }
+    for whom, demands in needs.items():
+        lifted = demands
+        for constraint, lift in steps.items():
+            lifted = list(map(lift, lifted))
+            if not exceeds_empty_nodes(state, lifted):
+                break
+            yield f"too few nodes for {whom}, even without {constraint}"
+        else:
+            yield from (f"too little {name} for {whom}" for name in _scarce_resources(capacity, lifted[0]))
+
+
+def _scarce_resources(capacity: NodeCapacity, demand: Demand) -> Iterator[str]:
+    """Yield each resource that would be too scarce on empty nodes even if no other resource mattered."""
+    for pods in demand.pod_sets:
+        for name in requests_of(pods.shape):
+            if sum(capacity.room_by(pods.shape, [name], Horizon.IF_EMPTY).tolist()) < pods.number:
+                yield name
+
+
+def _with_shapes(demand: Demand, change: Callable[[PodShape], PodShape]) -> Demand:
+    return demand._replace(
+        pod_sets=tuple(each._replace(shape=change(each.shape)) for each in demand.pod_sets),
+        children=tuple(_with_shapes(child, change) for child in demand.children),
+    )
+
+
+def _with_meant_labels(capacity: NodeCapacity, shape: PodShape) -> PodShape:
+    """If `shape` selects no node, correct its typos, and drop the other labels that the nodes lack."""
+    if (difference := find_unmet_node_labels(shape, capacity.columns.facts)) is None:
+        return shape
+    meant = (*difference.met, *filter(None, map(difference.correct_typo, difference.lacked)))
+    return replace(shape, node_selector=(), required=(SelectorTerm(meant, ()),) if meant else None)
+
+
+def _tolerating_all(shape: PodShape) -> PodShape:
+    return replace(shape, tolerations=(Toleration(key="", operator="Exists", value="", effect=""),))
