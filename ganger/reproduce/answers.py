@@ -18,7 +18,7 @@ from ganger.domain.kube.readable_amounts import format_amount_pair
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.gang_systems.labelled import PodLabelGangAdapter
-from ganger.reproduce.obstacles import Obstacles, obstacles_of
+from ganger.reproduce.obstacles import Obstacles, obstacles_of, rank_nodes
 from ganger.sources.reading.files import open_file_source
 from ganger.sources.reading.observation_source import ReadTally
 from ganger.sources.reading.write_observations import write_sources_to_log
@@ -56,6 +56,8 @@ class Answer:
     problems: frozenset[str] = field(default=frozenset(), compare=False)
     """The codes and effects of all findings, and the objects that were not understood."""
     obstacles: Obstacles = field(default=Obstacles(), compare=False)
+    node_ranks: Mapping[str, int] = field(default_factory=dict, compare=False)
+    """The nodes that the answer is about. A low rank means that a node is likely to be needed."""
     waiting: Ref | None = field(default=None, compare=False)
     """A waiting Pod of the job, or else the job. None if the job needs another system, such as Kueue."""
     is_refused: bool = field(default=False, compare=False)
@@ -103,6 +105,7 @@ def answer_of(case: Case) -> Answer:
         wording=tuple(_words_of(explanation)),
         problems=frozenset(f"{each.code} {each.status}" for each in explanation.findings),
         obstacles=obstacles_of(case, concluded),
+        node_ranks=rank_nodes(concluded.findings),
         waiting=_pod_to_rerun(case),
         is_refused=case.unit is not None and case.unit.scheduling_state is SchedulingState.REFUSED,
     )

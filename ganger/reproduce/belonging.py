@@ -1,5 +1,6 @@
 """Which objects of a dump are removed together: those of one job, and those on one node."""
 
+import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
@@ -26,6 +27,7 @@ class Belonging:
         objects: Sequence[Mapping[str, Any]],
         job: Ref,
         culprits: Collection[Ref],
+        node_ranks: Mapping[str, int],
     ) -> None:
         self._parents: dict[Ref, Ref] = {}
         for one, other in _links(cluster, state, objects):
@@ -44,8 +46,9 @@ class Belonging:
         jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
         self.jobs = list(filter(self.culprits.isdisjoint, jobs))
         own |= self.culprits
-        # The emptiest nodes tend to decide the answer. Side by side, they let large halves go.
-        self.nodes = sorted(filter(own.isdisjoint, on_node.values()), key=len)
+        # Within a rank, the emptiest nodes tend to decide the answer. Side by side, they let large halves go.
+        names = sorted(on_node, key=lambda name: (node_ranks.get(name, math.inf), len(on_node[name])))
+        self.nodes = [on_node[name] for name in names if own.isdisjoint(on_node[name])]
         self._pods = {index for index, each in enumerate(objects) if each["kind"] == POD.name}
         ended = {index for index in self._pods if state.pods[_subject_of(objects[index]).key].terminal}
         placed = set[int]().union(*on_node.values()) - ended  # most Pods of a long log have ended

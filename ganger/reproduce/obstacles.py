@@ -7,6 +7,7 @@ jobs, so one example gives the same text as a thousand.
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import chain
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -58,6 +59,19 @@ def obstacles_of(case: Case, concluded: Conclusions) -> Obstacles:
         if isinstance(finding.shortage, NodeShortage):
             hidden.update(f"{finding.code}: {kind}" for kind in _kinds_behind(finding.shortage))
     return Obstacles(frozenset(named), frozenset(named | hidden))
+
+
+def rank_nodes(findings: Sequence[Finding]) -> dict[str, int]:
+    """Rank the nodes of the shortages: first an example of each kind, then usable nodes, then the rest."""
+    ranks: dict[str, int] = {}
+    shortages = [each.shortage for each in findings if isinstance(each.shortage, NodeShortage)]
+    rows = [row for shortage in shortages for row in shortage.rows]
+    alike = [nodes.names for row in rows for nodes in (*row.closed, *row.too_small)]
+    alike += (names for row in rows for names in (row.nearest, row.reserved))
+    for rank, groups in enumerate(([names[:1] for names in alike], [row.usable for row in rows], alike)):
+        for name in chain.from_iterable(groups):
+            ranks.setdefault(name, rank)
+    return ranks
 
 
 # What the answer names

@@ -32,6 +32,7 @@ from ganger.why.question import resolve_kind_in_log
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
+_FIRST_NODES = 16
 _AT_HINT = "in a log, choose a moment at which it waited with --at"
 
 
@@ -79,7 +80,7 @@ def reproduce(
     if culprits is None:
         culprits = culprits_of(case, wanted)
     dump = dump_of(cluster, state, now)
-    belonging = Belonging(cluster, state, dump["items"], job, culprits)
+    belonging = Belonging(cluster, state, dump["items"], job, culprits, wanted.node_ranks)
     search = _Search(dump, job, require_answer(dump, job, wanted), belonging, now, end, on_progress)
     stopped_by: Literal["deadline", "interrupt"] | None = None
     try:
@@ -173,6 +174,8 @@ class _Search:
         # In a full cluster, no running job can go without freeing room. To try each would read the whole
         # cluster once for each job. So they are first tried all at once, and then with their nodes.
         self._remove([set[int]().union(*belonging.jobs)])
+        self._remove([set[int]().union(*belonging.jobs_without_nodes)])
+        self._keep_first_nodes()
         self._remove(belonging.jobs_without_nodes)
         self._remove(belonging.nodes, along=belonging.jobs_emptied)
         self._make_applicable()
@@ -188,6 +191,17 @@ class _Search:
             before = self.objects
             self._drop_fields()
             self._remove_others()
+
+    def _keep_first_nodes(self) -> None:
+        """Try more and more of the likeliest nodes. Small trials cost far less than halves of a cluster."""
+        nodes = self._belonging.nodes
+        size = _FIRST_NODES
+        while size < len(nodes) // 2:
+            before = self.objects
+            self._remove([set[int]().union(*nodes[size:])], along=self._belonging.jobs_emptied)
+            if self.objects is not before:
+                return
+            size *= 2
 
     def _make_applicable(self) -> None:
         """Add what `apply` needs, and drop what it refuses of other jobs, such as a Workload of Kueue."""

@@ -103,6 +103,13 @@ def test_one_example_of_an_obstacle_is_enough(ganger):
     assert [each["metadata"]["name"][0] for each in of_kind(objects, "Node")] == ["c", "s"]
 
 
+def test_examples_are_found_among_many_nodes(ganger):
+    nodes = [node(f"n{index}", gpu=8, unschedulable=index == 30) for index in range(60)]
+    running = [pod(f"p{index}", gpu=1 if index == 50 else 8, node=f"n{index}") for index in range(60)]
+    kept = of_kind(reproduced(ganger, "podgroup/g", "-f", saved(*nodes, *running, *gang(1))), "Node")
+    assert [each["metadata"]["name"] for each in kept] == ["n30", "n50"]
+
+
 def test_a_misspelt_selector_keeps_enough_of_the_nodes_that_were_meant(ganger):
     nodes = [
         node(f"{pool}-{n}", gpu=8, labels={"pool": pool}) for pool in ("a", "training") for n in range(4)
