@@ -46,8 +46,17 @@ class Belonging:
         jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
         self.jobs = list(filter(self.culprits.isdisjoint, jobs))
         own |= self.culprits
-        # Within a rank, the emptiest nodes tend to decide the answer. Side by side, they let large halves go.
-        names = sorted(on_node, key=lambda name: (node_ranks.get(name, math.inf), len(on_node[name])))
+        job_numbers = {
+            index: number for number, objects_of_job in enumerate(jobs) for index in objects_of_job
+        }
+
+        def node_order(name: str) -> tuple[float, int, list[int]]:
+            # The emptiest nodes tend to decide the answer, and the nodes of a gang can only go together.
+            # Side by side, they let large halves go.
+            its_jobs = sorted(job_numbers.get(index, -1) for index in on_node[name])
+            return node_ranks.get(name, math.inf), len(on_node[name]), its_jobs
+
+        names = sorted(on_node, key=node_order)
         self.nodes = [on_node[name] for name in names if own.isdisjoint(on_node[name])]
         self._pods = {index for index, each in enumerate(objects) if each["kind"] == POD.name}
         ended = {index for index in self._pods if state.pods[_subject_of(objects[index]).key].terminal}
@@ -60,6 +69,12 @@ class Belonging:
             for index, each in enumerate(objects)
             if index not in in_jobs and each["kind"] != NODE.name
         ]
+
+    def nodes_apart_from_first(self, number: int) -> list[set[int]]:
+        """Return the nodes after the first `number` that share no job with these first nodes."""
+        first = set[int]().union(*self.nodes[:number])
+        shared = set[int]().union(*(job for job in self.jobs if job & first))
+        return list(filter(shared.isdisjoint, self.nodes[number:]))
 
     def jobs_emptied(self, kept: Collection[int]) -> set[int]:
         """Return the objects of the jobs that had Pods, and have none among `kept`."""

@@ -39,6 +39,11 @@ class Obstacles(NamedTuple):
     named: frozenset[str] = frozenset()
     present: frozenset[str] = frozenset()
 
+    @property
+    def codes(self) -> set[str]:
+        """The codes of the causes that the answer shows."""
+        return {kind.partition(":")[0] for kind in self.named}
+
     def match(self, original: "Obstacles") -> bool:
         """Return True if no kind is lost that the `original` names, and no kind is new."""
         return original.named <= self.named and self.present <= original.present
@@ -50,7 +55,7 @@ def obstacles_of(case: Case, concluded: Conclusions) -> Obstacles:
     for finding in concluded.findings:
         if finding.status is Effect.CLEARED:
             continue
-        cause = f"{finding.code} {finding.status}"
+        cause = f"{finding.code}: {finding.status}"
         if finding.is_detail or finding.repeats or finding.status is Effect.UNKNOWN:
             hidden.add(cause)
         else:
@@ -111,8 +116,10 @@ def _kinds_in_row(row: ShortageRow) -> Iterator[str]:
     if row.nearest:
         yield f"a node has only a part of the {row.resource} free"
     for holder in row.holders:
-        if holder.job is not None:
-            yield f"a {'service' if holder.is_service else 'job'} uses {holder.resource}"
+        if holder.is_service:
+            yield f"a service uses {holder.resource}"
+        elif holder.job is not None:
+            yield f"a {'stalled' if holder.stays else 'running'} job uses {holder.resource}"
 
 
 def _kinds_of_nodes(traits: Sequence[NodesWithTrait]) -> Iterator[str]:

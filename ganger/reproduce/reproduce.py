@@ -8,7 +8,7 @@ Nor does it go if `ganger apply` needs it, or if `ganger run` would no longer re
 
 import math
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
@@ -54,8 +54,8 @@ class Reproduction:
     objects_before: int
     trials: int
     stopped_by: Literal["deadline", "interrupt"] | None = None
-    rerun_note: str = ""
-    """For a Pod or native group, why `apply` and `run` do not give its rejection. Empty if they do."""
+    notes: tuple[str, ...] = ()
+    """Sentences on what the List cannot do: give a further cause, or the rejection of `ganger run`."""
 
 
 def reproduce(
@@ -91,19 +91,20 @@ def reproduce(
         stopped_by = "interrupt"
     smallest = dump | {"items": list(search.objects.values())}
     answer = require_answer(smallest, job, wanted)
-    note = _describe_failed_rerun(search.rerun, answer)
-    return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by, note)
+    notes = tuple(_describe_limits(wanted, answer, search.rerun))
+    return Reproduction(smallest, job, answer, len(dump["items"]), search.trials, stopped_by, notes)
 
 
-def _describe_failed_rerun(result: Rerun | None, answer: Answer) -> str:
+def _describe_limits(wanted: Answer, answer: Answer, result: Rerun | None) -> Iterator[str]:
+    if lost := sorted(wanted.obstacles.codes - answer.obstacles.codes):
+        yield f"the List lacks {', '.join(lost)}, which objects cannot hold: `ganger log export` saves that"
     if result is None:
-        return ""
+        return
     if result.faults:
         _, fault = min(result.faults)
-        return f"`ganger apply` refuses this List: {fault}"
-    if not result.is_rejected and (answer.is_refused or result.outcome):
-        return "`ganger run` may not reject this job: `ganger apply` takes no scheduler, policy or controller"
-    return ""
+        yield f"`ganger apply` refuses this List: {fault}"
+    elif not result.is_rejected and (answer.is_refused or result.outcome):
+        yield "`ganger run` may not reject this job: `ganger apply` takes no scheduler, policy or controller"
 
 
 def require_pod_or_group(state: State, kind: Kind, key: str) -> Ref:
@@ -197,10 +198,12 @@ class _Search:
         nodes = self._belonging.nodes
         size = _FIRST_NODES
         while size < len(nodes) // 2:
-            before = self.objects
-            self._remove([set[int]().union(*nodes[size:])], along=self._belonging.jobs_emptied)
-            if self.objects is not before:
-                return
+            # A running gang that loses some of its nodes can count as stalled.
+            for rest in (nodes[size:], self._belonging.nodes_apart_from_first(size)):
+                before = self.objects
+                self._remove([set[int]().union(*rest)], along=self._belonging.jobs_emptied)
+                if self.objects is not before:
+                    return
             size *= 2
 
     def _make_applicable(self) -> None:

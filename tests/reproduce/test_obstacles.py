@@ -110,6 +110,15 @@ def test_examples_are_found_among_many_nodes(ganger):
     assert [each["metadata"]["name"] for each in kept] == ["n30", "n50"]
 
 
+def test_a_running_gang_is_not_cut_into_a_stalled_gang(ganger):
+    objects = [node(f"n{index}", gpu=8) for index in range(4)]
+    for index, (name, gpus) in enumerate([("a", 8), ("a", 8), ("b", 1), ("b", 1)]):
+        member = pod(f"{name}-{index}", gpu=gpus, node=f"n{index}", group=name, restartPolicy="Never")
+        objects.append(member | {"status": {"phase": "Running"}})
+    small = reproduced(ganger, "podgroup/g", "-f", saved(*objects, group("a", 2), group("b", 2), *gang(1)))
+    assert [each["metadata"]["name"] for each in of_kind(small, "Pod")] == ["b-2", "b-3", "g-0"]
+
+
 def test_a_misspelt_selector_keeps_enough_of_the_nodes_that_were_meant(ganger):
     nodes = [
         node(f"{pool}-{n}", gpu=8, labels={"pool": pool}) for pool in ("a", "training") for n in range(4)

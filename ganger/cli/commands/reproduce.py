@@ -98,8 +98,8 @@ def _print_summary(reproduction: "Reproduction") -> None:
     if reproduction.stopped_by is not None:
         cause = "the deadline has passed" if reproduction.stopped_by == "deadline" else "interrupted"
         print_note(f"{cause}: this is the smallest List so far; reproduce from it to go on")
-    if reproduction.rerun_note:
-        print_note(reproduction.rerun_note)
+    for note in reproduction.notes:
+        print_note(note)
     job = reproduction.job
     question = f"ganger why {job.kind.lower()}/{job.name} -n {job.namespace} -f FILE"
     print_note(f"`{question}` gives the same answer: {reproduction.answer}")
