@@ -76,6 +76,14 @@ class Belonging:
         shared = set[int]().union(*(job for job in self.jobs if job & first))
         return list(filter(shared.isdisjoint, self.nodes[number:]))
 
+    def jobs_with_own_nodes(self, kept: Collection[int]) -> list[set[int]]:
+        """Return each job among `kept`, together with the nodes that it shares with no other job there."""
+        present = set(kept)
+        jobs = [job & present for job in self.jobs if job & present]
+        in_jobs = set[int]().union(*jobs)
+        used = [(node, node & in_jobs) for node in self.nodes if node & in_jobs]
+        return [job.union(*(node for node, users in used if users <= job)) for job in jobs]
+
     def jobs_emptied(self, kept: Collection[int]) -> set[int]:
         """Return the objects of the jobs that had Pods, and have none among `kept`."""
         kept_pods = self._pods.intersection(kept)

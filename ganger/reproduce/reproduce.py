@@ -183,6 +183,7 @@ class _Search:
         before = None
         while before != self.objects:
             before = self.objects
+            self._remove(belonging.jobs_with_own_nodes(self.objects))
             self._remove(belonging.jobs)
             self._remove(belonging.nodes)
             self._remove_others()

@@ -187,6 +187,12 @@ def test_a_note_says_what_apply_refuses(ganger):
     assert "`ganger apply` refuses this List: Pod a_b: metadata.name: Invalid value" in result.err
 
 
+def test_a_note_names_a_further_cause_that_only_the_log_has(ganger):
+    log = str(DATA / "stories/job-controller.jsonl.zst")
+    result = ganger("reproduce", "job/ranks", "-f", log, "--at", "2026-12-30T14:39:55Z", "--deadline", "0")
+    assert "the List lacks scheduling.roomKept" in result.err
+
+
 def test_apply_makes_pods_only_for_a_job_that_has_none_in_the_file(ganger):
     def workload(kind, name):
         spec = {"replicas": 1, "template": {"spec": pod("")["spec"]}}
