@@ -46,9 +46,9 @@ class Belonging:
         jobs = [families[root] for root in dict.fromkeys(roots) if root in families]
         self.jobs = list(filter(self.culprits.isdisjoint, jobs))
         own |= self.culprits
-        job_numbers = {
-            index: number for number, objects_of_job in enumerate(jobs) for index in objects_of_job
-        }
+        job_numbers: dict[int, int] = {}
+        for objects_of_job in jobs:
+            job_numbers |= dict.fromkeys(objects_of_job, min(objects_of_job))
 
         def node_order(name: str) -> tuple[float, int, list[int]]:
             # The emptiest nodes tend to decide the answer, and the nodes of a gang can only go together.
