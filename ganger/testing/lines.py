@@ -62,8 +62,9 @@ def as_replay_source(log: Log) -> ReplaySource:
         case EventLog():
             return StoredLog(log)
         case Sequence():
-            if all(isinstance(each, ev.Event) for each in log):
-                return log_from_events(log)
+            events = [each for each in log if isinstance(each, ev.Event)]
+            if len(events) == len(log):
+                return log_from_events(events)
         case _ if hasattr(log, "beginning"):
             return log
     raise TypeError(
