@@ -77,6 +77,8 @@ def _reason_to_keep(old: Path, new: Path, hash_at: HashLookup) -> str | None:
         return "is not an exported log"
     own_hash = hash_at(header.last_position)
     if own_hash == header.head_hash:
+        if header.last_position > 1 and hash_at(header.last_position - 1) is None:
+            return "ends before this log begins"
         # A regular export of a pruned record always loses old events, and must not fill the disk with copies.
         has_grown = hash_at(header.last_position + 1) is not None
         if has_grown or hash_at(max(header.first_position - 1, 1)) is not None:

@@ -72,14 +72,28 @@ def test_export_keeps_a_log_that_the_pruned_log_does_not_continue(
     ganger(*export, "log", "--until", "5")
     old = Path("log").read_bytes()
     ganger(*export, "whole")
+    archive = Path("whole").read_bytes()
+    Path("archive").write_bytes(archive)
+    memory_cluster.apply(pod("first-after-the-cut"))
+    ganger(*export, "whole")
     whole = Path("whole").read_bytes()
     Path("nightly").write_bytes(whole)
-    ganger.out("log", "prune", "--before", memory_cluster.position)
+    ganger.out("log", "prune", "--before", ganger.out("log", "head").split()[0])
+    assert "ends before this log begins" in ganger(*export, "archive").err
     assert "kept as log~" in ganger(*export, "log").err
     assert "kept as whole~" in ganger(*export, "whole").err
     memory_cluster.apply(pod("new"))
     assert ganger(*export, "nightly").code == 0
-    assert kept_files() == {"log~": old, "whole~": whole}
+    assert kept_files() == {"log~": old, "whole~": whole, "archive~": archive}
+
+
+def test_backup_keeps_an_exported_log_but_no_earlier_backup(
+    ganger: Ganger, memory_cluster: MemoryCluster
+) -> None:
+    Path("incident").write_bytes(INCIDENT)
+    assert "kept as incident~" in ganger("db", "backup", "incident").err
+    assert ganger("db", "backup", "incident").code == 0
+    assert kept_files() == {"incident~": INCIDENT}
 
 
 def test_export_keeps_the_target_of_a_link(ganger: Ganger, memory_cluster: MemoryCluster) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.console import print_json, print_note, progress_bar
+from ganger.cli.console import print_json, print_note, progress_bar, warn
 from ganger.cli.options import STDIO_PATH, output_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.flags import hint_command
@@ -186,15 +186,19 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
 @contextmanager
 def _open_backup_output(file: Path) -> Iterator[BinaryIO]:
     """Open a zstd stream to `file`, or to standard output for `-`."""
-    from ganger.cli.atomic_write import write_atomically
+    from ganger.cli.atomic_write import keep_old_file, write_atomically
+    from ganger.cli.export_file import read_header_if_log
     from ganger.store.files.compression import open_zstd_writer
 
     if file == STDIO_PATH:
         with open_zstd_writer(sys.stdout.buffer, close=False) as out:
             yield out
         return
-    with write_atomically(file, private=True) as part, open_zstd_writer(part.open("wb")) as out:
-        yield out
+    with write_atomically(file, private=True) as part:
+        with open_zstd_writer(part.open("wb")) as out:
+            yield out
+        if read_header_if_log(file) is not None:
+            warn(f"the old {file} is an exported log, so it is kept as {keep_old_file(file)}")
 
 
 def _print_log_heads_table(saved: "Sequence[BackedUpCluster]") -> None:
