@@ -49,6 +49,7 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
+from ganger.domain.kube.wording import nearest_name
 from ganger.history.excerpt import Excerpt
 from ganger.history.history import (
     HistoryEntry,
@@ -147,6 +148,11 @@ def objects(request: Request, served: ExistingCluster, kind: str, at: At = None,
     """All objects of a kind."""
     wanted = next((each for each in LISTED_KINDS if each.plural == kind), None)
     if wanted is None:
+        nearest = (
+            "decisions" if kind == "rejections" else nearest_name(kind, ("decisions", "quota", "report"))
+        )
+        if nearest:
+            raise NotFound(f"there is no page {kind}; did you mean {router.prefix}/{nearest}?")
         raise NotFound(
             f"there is no list of {kind}; "
             f"there are lists of {', '.join(each.plural for each in LISTED_KINDS)}"

@@ -137,7 +137,9 @@ class LazyCommands(click.Group):
         """Return the command that is nearest to `word`, such as `log export` for `export`."""
         from ganger.domain.kube.wording import nearest_name
 
-        meanings = {name: name for name in COMMANDS} | _SYNONYMS
+        if word in _SYNONYMS:
+            return _SYNONYMS[word]
+        meanings = {name: name for name in COMMANDS}
         for name in _GROUPS:
             group = self.get_command(ctx, name)
             assert isinstance(group, click.Group)

@@ -450,6 +450,7 @@ def test_long_node_history_continues_on_a_next_page(api: Api) -> None:
         pytest.param("/ui/pods/p", 404, "pods are in namespaces", id="namespace missing"),
         pytest.param("/ui/namespaces/default/pods/p", 404, 'pods "p" not found', id="no such object"),
         pytest.param("/ui/services", 404, "there is no list of services", id="no such list"),
+        pytest.param("/ui/decision", 404, "did you mean /ui/decisions?", id="a misspelt page"),
         pytest.param("/ui/nodes/n?level=9", 400, "level: Invalid value: 9", id="level"),
         pytest.param("/ui/nodes/n?level=x", 400, "level: Invalid value", id="no number"),
         pytest.param("/ui?at=soon", 400, 'at: Invalid value: "soon"', id="no moment"),
