@@ -134,6 +134,9 @@ class State:
 
     __hash__ = object.__hash__
 
+    def __deepcopy__(self, memo: object) -> "State":
+        return self.fork(share_pods=False)
+
     def __repr__(self) -> str:
         return f"<State at position {self.position}>"
 

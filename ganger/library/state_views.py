@@ -1,11 +1,10 @@
 """Read-only views of a State, for users. The State's own fields can change in any release."""
 
-from difflib import get_close_matches
-
 import msgspec
 
 from ganger.domain.describing.queue_listing import QueuedEntity, list_queue
 from ganger.domain.errors import NotFound
+from ganger.domain.kube.wording import nearest_name
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
 
@@ -28,11 +27,13 @@ def queue_of(state: State, now: int | None = None) -> tuple[QueuedEntity, ...]:
 
     `now` is in microseconds since 1970. By default, it is the time of the State's last event.
     """
+    _require_state(state)
     return list_queue(state, state.at if now is None else now).waiters
 
 
 def quorum_of(state: State, group: str) -> GroupQuorum:
     """Return the quorum of `group`, such as `PodGroup/default/train` or `default/train`. Raises NotFound."""
+    _require_state(state)
     found = _find_group(state, group)
     counts = state.member_counts()
     if found.kind == POD_GROUP:
@@ -47,12 +48,17 @@ def quorum_of(state: State, group: str) -> GroupQuorum:
     )
 
 
+def _require_state(value: object) -> None:
+    if not isinstance(value, State):
+        raise TypeError(f"expected a State, such as `cluster.state`, but got a {type(value).__name__}")
+
+
 def _find_group(state: State, name: str) -> Group:
     for kind in (POD_GROUP, COMPOSITE):
         if (group := state.groups_of_kind(kind).get(name.removeprefix(f"{kind}/"))) is not None:
             return group
     subjects = {each.name: each.subject for each in (*state.composites.values(), *state.groups.values())}
     message = f'group "{name}" not found at position {state.position}'
-    if nearest := get_close_matches(name.rpartition("/")[2], subjects, 1):
-        raise NotFound(f'{message}; did you mean "{subjects[nearest[0]]}"?')
+    if nearest := nearest_name(name.rpartition("/")[2], subjects):
+        raise NotFound(f'{message}; did you mean "{subjects[nearest]}"?')
     raise NotFound(f"{message}; name a PodGroup or CompositePodGroup as NAMESPACE/NAME")

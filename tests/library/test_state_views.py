@@ -1,5 +1,7 @@
 """The views of a State agree with a model that reads only the log."""
 
+from copy import deepcopy
+
 import pytest
 from hypothesis import given
 
@@ -55,3 +57,16 @@ def test_a_composite_counts_the_groups_that_have_their_quorum():
 def test_an_unknown_group_names_the_nearest(name):
     with pytest.raises(GangerError, match='did you mean "PodGroup/default/train"'):
         quorum_of(MemoryCluster(group("train", 2)).state, name)
+
+
+def test_deep_copy_keeps_a_state_for_later():
+    cluster = MemoryCluster(node("n"), pod("p"))
+    before = deepcopy(cluster.state)
+    assert before == cluster.state
+    cluster.settle()
+    assert (len(queue_of(before)), len(queue_of(cluster.state))) == (1, 0)
+
+
+def test_view_of_a_cluster_points_to_its_state():
+    with pytest.raises(TypeError, match=r"such as `cluster\.state`, but got a MemoryCluster"):
+        queue_of(MemoryCluster())
