@@ -27,6 +27,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Advised, GroupAttempted
+from ganger.domain.log.observed_events import AGREES
 from ganger.history.history import decode_attempt_or_advice, require_attempt_payload
 from ganger.history.rejection_items import NOT_EXAMINED
 from ganger.history.rejections import (
@@ -150,7 +151,7 @@ def _wait_row(wait: FoldedWait) -> _Row:
         time=rejection.time,
         gang=rejection.gang,
         outcome=OUTCOME_LABELS[rejection.outcome],
-        text=rejection.cause.summary if rejection.cause else unexamined,
+        text=rejection.cause_text if rejection.cause else unexamined,
         scheduler=rejection.scheduler,
         message=rejection.message,
         wait=wait,
@@ -164,7 +165,9 @@ def _other_rows(cluster: Cluster, wanted: RejectionFilter, *, after: int, before
         if not is_wanted_namespace(Ref.parse(decision.entity).namespace, wanted):
             continue
         if isinstance(decision, Advised):
-            yield _advice_row(stored, decision)
+            confirms_rejection = decision.outcome == "unschedulable" and decision.agreement == AGREES
+            if wanted.object is not None or not confirms_rejection:
+                yield _advice_row(stored, decision)
         elif decision.outcome == "scheduled":
             yield _success_row(cluster, stored, decision)
 

@@ -69,6 +69,7 @@ class Code:
     SCHEDULING_DEADLOCK: Final = "scheduling.deadlock"
     SCHEDULING_ERROR: Final = "scheduling.error"
     SCHEDULING_FITS: Final = "scheduling.fits"
+    SCHEDULING_FITS_NOW: Final = "scheduling.fitsNow"
     SCHEDULING_GATES: Final = "scheduling.gates"
     SCHEDULING_EVICTED: Final = "scheduling.evicted"
     SCHEDULING_HELD_FOR_ANOTHER: Final = "scheduling.heldForAnother"

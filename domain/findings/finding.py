@@ -249,6 +249,12 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
             return *quota_shortage_facts(self.shortage), *self.clauses
         return describe_shortage(self.shortage), *shortage_details(self.shortage), *self.clauses
 
+    @property
+    def first_fact(self) -> Phrase:
+        """The first fact, with the fact that it announces if it ends with `:`. Empty without facts."""
+        first, second, *_ = *self.facts, (), ()
+        return (*first, " ", *second) if second and _ends_with_colon(first) else first
+
     def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
         """Return a copy that `shortage` explains. A shortage that stops the whole job is the summary."""
         if isinstance(shortage, QuotaShortage):

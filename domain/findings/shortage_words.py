@@ -69,6 +69,13 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
         yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
 
 
+def main_obstacle(shortage: NodeShortage) -> Phrase:
+    """Return the fact that says why nodes cannot be used; empty if they are only too few, small or busy."""
+    row = shortage.rows[0]
+    obstacles = {(row.unmet_labels,), *_unusable_node_details(row)}
+    return next((fact for fact in shortage_details(shortage) if fact in obstacles), ())
+
+
 def describe_nodes(nodes: NodesWithTrait) -> str:
     """Return a text such as `n[1-3] are cordoned`."""
     verb = by_count(len(nodes.names), nodes.verb, _PLURAL_VERBS[nodes.verb])

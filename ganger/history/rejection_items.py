@@ -27,10 +27,12 @@ _FIT_PATTERNS: Final = (
 
 
 class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
-    """What `why` says about the gang at the first rejection of a wait."""
+    """What `why` says at the first rejection of a wait."""
 
     position: int
     """The position at which the wait was examined. All rejections of one wait have the same position."""
+    object: str
+    """The subject that `why` was asked about: the gang, or the job of a Pod that has no group."""
     job: str
     """The subject of the job that owns the gang, or of the gang if nothing owns it."""
     code: str
@@ -39,6 +41,12 @@ class RejectionCause(msgspec.Struct, frozen=True, kw_only=True):
     """Whether waiting could be enough then. None if the gang ran, and only further Pods waited."""
     summary: str
     """The main finding in a few words, with the figures of that position."""
+    detail: str
+    """One further fact of that finding, such as `n3 is cordoned`. Empty if the summary is enough."""
+
+    @property
+    def text(self) -> str:
+        return f"{self.summary}; {self.detail}" if self.detail else self.summary
 
 
 class Rejection(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,6 +78,16 @@ class Rejection(msgspec.Struct, frozen=True, kw_only=True):
     """The path of the gang's history on a server."""
     cause: RejectionCause | UnsetType | None = UNSET
     """The cause of the rejection's wait. None if it was not examined. Left out without `explain`."""
+
+    @property
+    def cause_text(self) -> str:
+        """Return the cause in words, after the name of the job if the cause is about that job."""
+        if not self.cause:
+            return NOT_EXAMINED
+        if self.cause.object == self.gang:
+            return self.cause.text
+        asked = Ref.parse(self.cause.object)
+        return f"{asked.kind} {asked.name}: {self.cause.text}"
 
     @property
     def fit(self) -> str:

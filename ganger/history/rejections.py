@@ -18,6 +18,7 @@ from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, find_kind
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import first_few, nearest_name
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.gaps import gap_notes
@@ -32,7 +33,7 @@ from ganger.history.rejection_items import (
     RejectionPage,
     to_item,
 )
-from ganger.history.times.moments import parse_time_us
+from ganger.history.times.moments import log_start_time, parse_time_us
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -92,9 +93,12 @@ WHOLE_LIST: Final = Paging()
 
 
 class Examiner(Protocol):
-    """Looks up what a rejection's events do not say. `notes` say why some rejections were not examined."""
+    """Looks up what a rejection's events do not say."""
 
     notes: set[str]
+    """Why some rejections were not examined."""
+    codes: set[str]
+    """The codes of the causes that were found so far."""
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> Mapping[int, RejectionCause]: ...
 
@@ -343,6 +347,12 @@ def rejection_notes(
     period = parse_period(cluster, wanted)
     if examiner is not None:
         yield from sorted(examiner.notes)
+    if is_empty and wanted.cause and examiner is not None and examiner.codes:
+        yield f"The rejections have only other causes: {', '.join(sorted(examiner.codes))}."
+    if is_empty and wanted.namespace and (others := _other_namespaces(cluster, wanted)):
+        yield f"Other namespaces have rejections: {first_few(others)}."
+    if wanted.until and not period.last and (start := log_start_time(cluster.log)):
+        yield f"The period ends at {rfc3339(period.until_us)}, before the log begins at {rfc3339(start)}."
     if is_snapshot_without_history(cluster.state):
         yield SNAPSHOT_NOTE
     if period.after < cluster.log.position_before_start():
@@ -355,9 +365,15 @@ def rejection_notes(
         yield PARTIAL_NOTE
     if wanted.reason and is_empty:
         yield "The reason must be a whole text, such as `Insufficient cpu`. Count by reason to see all texts."
-    if wanted.cause and is_empty:
-        yield "The cause must be a code, such as `scheduling.resources`. Count by cause to see all codes."
     yield WAITING_NOTE
+
+
+def _other_namespaces(cluster: Cluster, wanted: RejectionFilter) -> list[str]:
+    """Return the other visible namespaces with rejections in the period, the nearest name first."""
+    everywhere = select_rejections(cluster, replace(wanted, namespace=None), WHOLE_LIST)
+    others = {each.namespace for each in everywhere if each.namespace != wanted.namespace}
+    nearest = nearest_name(wanted.namespace or "", others)
+    return sorted(others, key=lambda name: (name != nearest, name))
 
 
 def _describe_log_start(cluster: Cluster) -> str:

@@ -146,3 +146,21 @@ def test_user_who_may_not_ask_why_gets_no_cause_even_from_the_cache(api):
 
     assert [each["cause"] for each in page["items"]] == [None]
     assert "you may not ask `why`" in page["notes"][0]
+
+
+@pytest.mark.parametrize(
+    ("query", "note"),
+    [
+        ("namespace=labs", "Other namespaces have rejections: lab, default."),
+        ("namespace=default&cause=resources", "The rejections have only other causes: scheduling.resources."),
+        ("until=2025-12-31", "The period ends at 2025-12-31T00:00:00Z, before the log begins at 2026"),
+    ],
+)
+def test_empty_answer_says_where_rejections_are(api, query, note):
+    assert api.get(f"{ROUTE}?{query}")["notes"][0].startswith(note)
+
+
+def test_empty_answer_names_no_hidden_namespace(api, tmp_path):
+    require_tokens(api, tmp_path, ada={"namespaces": ["default", "empty"]})
+    notes = api.get(f"{ROUTE}?namespace=empty", **bearer("ada"))["notes"]
+    assert notes[0] == "Other namespaces have rejections: default."

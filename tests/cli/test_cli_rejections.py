@@ -137,4 +137,5 @@ def test_pods_of_one_job_count_as_one_job(ganger):
 
 def test_empty_namespace_names_the_namespaces_with_rejections(ganger):
     result = ganger("rejections", "-f", str(REPO / "examples/incidents/too-few-gpus.jsonl"))
-    assert "No rejections in namespace default.\nfound in namespace research" in result.err
+    assert "No rejections in namespace default." in result.err
+    assert "Other namespaces have rejections: research." in result.err

@@ -32,6 +32,7 @@ FILES = [
         for name in (
             "mixed-reasons",
             "basic-partial",
+            "extra-member-waits",
             "composite-rejected",
             "clusters/foreign/jobset/no-room-for-one",
         )
@@ -85,6 +86,7 @@ def why_at(cluster, gang, position):
 def assert_is_headline(cause, answer):
     main = answer.findings[0]
     assert (cause.code, cause.outlook, cause.summary) == (main.code, answer.outlook or None, main.summary)
+    assert cause.detail in main.text
 
 
 @pytest.mark.slow
@@ -129,5 +131,6 @@ def test_causes_in_a_file_agree_with_the_whole_answer_of_why(file):
         items = cluster.rejections(explain=True).items
         assert items
         for item in items:
-            assert_is_headline(item.cause, cluster.why(item.gang, at=item.cause.position))
-            assert item.cause.code != "scheduling.minimum"  # as in the middle of a list
+            assert_is_headline(item.cause, cluster.why(item.cause.object, at=item.cause.position))
+            # The first code is that of the middle of a list, the second that of the middle of a burst.
+            assert item.cause.code not in ("scheduling.minimum", "scheduling.fitsNow")

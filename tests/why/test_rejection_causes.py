@@ -2,6 +2,7 @@
 
 import pytest
 
+import ganger
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import KindListed
@@ -11,6 +12,7 @@ from ganger.why.rejection_causes import examination
 from ganger.why.rejection_causes.waits import WaitExaminer
 from ganger.why.story.story import build_story_page
 from support.objects.build import group, node, pod
+from support.paths import DATA
 from support.running.advising import Advising, bound, refused
 
 
@@ -65,6 +67,39 @@ def test_rejection_in_a_first_list_is_examined_after_all_lists(sqlite_store):
     (item,) = explained(record.cluster)
 
     assert (item.cause.position, item.cause.code) == (end_of_lists, "scheduling.resources")
+
+
+def owned_by(name, manifest):
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": name, "controller": True}
+    manifest["metadata"] |= {"ownerReferences": [owner], "uid": f"{name}-{manifest['metadata']['name']}"}
+    return manifest
+
+
+def test_reused_name_counts_for_each_of_its_jobs(sqlite_store):
+    record = Advising(sqlite_store, node("n1"))
+    for day in ("monday", "tuesday"):
+        worker = owned_by(day, refused(pod("worker", cpu="9")))
+        record.see(worker)
+        record.write([{"type": "DELETED", "object": worker}])
+
+    counts = find_rejections(
+        record.cluster, RejectionFilter(), by="job", examiner=WaitExaminer(record.cluster)
+    )
+
+    assert [each.name for each in counts.items] == ["Job/default/monday", "Job/default/tuesday"]
+
+
+def test_pod_without_a_group_has_the_cause_of_its_job():
+    with ganger.open(DATA / "recordings/clusters/foreign/jobset/no-room-for-one.jsonl") as cluster:
+        (item,) = cluster.rejections(explain=True).items
+    assert item.cause_text.startswith("JobSet train: its role workers needs room for 3 Pods")
+
+
+def test_detail_names_the_node_that_cannot_be_used(sqlite_store):
+    members = [pod(name, cpu="8", group="g") for name in "ab"]
+    record = Advising(sqlite_store, node("n1"), node("n2", unschedulable=True), group("g", 2), *members)
+    record.see(*map(refused, members))
+    assert explained(record.cluster)[0].cause.detail == "n2 is cordoned"
 
 
 def test_failed_check_is_named_and_spares_the_list(sqlite_store, monkeypatch):

@@ -1,7 +1,6 @@
 """`ganger rejections`."""
 
 import sys
-from dataclasses import replace
 
 import click
 
@@ -9,11 +8,11 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_note, print_text
 from ganger.cli.moments import MomentParam
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.backends import Questions, open_question_backend
+from ganger.cli.source.backends import open_question_backend
 from ganger.cli.source.namespace_hints import print_namespace_hints
 from ganger.cli.targets import NameQuery
-from ganger.history.rejection_items import NOT_EXAMINED, RejectionCounts, RejectionPage
-from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, WHOLE_LIST, Paging, RejectionFilter
+from ganger.history.rejection_items import RejectionCounts, RejectionPage
+from ganger.history.rejections import DEFAULT_DEADLINE_S, GROUPINGS, Paging, RejectionFilter
 
 
 @click.command()
@@ -84,10 +83,8 @@ def command(
         )
         _print_answer(answer, only_namespace, output, has_causes=bool(explain or cause))
         if only_namespace and not answer.items:
-            print_namespace_hints(
-                questions.source, only_namespace, lambda: _namespaces_with_rejections(questions, wanted)
-            )
-        elif only_namespace and not options.is_option_given("namespace"):
+            print_namespace_hints(questions.source, only_namespace, tuple)  # the notes name the others
+        if only_namespace and not options.is_option_given("namespace"):
             print_note(f"This is only the namespace {namespace}. For all namespaces, add -A.")
     if output == "json":
         return
@@ -111,12 +108,3 @@ def _print_answer(
     else:
         print_note(f"No rejections in namespace {namespace}." if namespace else "No rejections.")
     sys.stdout.flush()  # the notes follow the table, also if both go to one file
-
-
-def _namespaces_with_rejections(questions: Questions, wanted: RejectionFilter) -> list[str]:
-    everywhere = replace(wanted, namespace=None)
-    counts = questions.rejections(
-        None, everywhere, by="namespace", paging=WHOLE_LIST, deadline=DEFAULT_DEADLINE_S
-    )
-    assert isinstance(counts, RejectionCounts)
-    return [count.name for count in counts.items if count.name != NOT_EXAMINED]

@@ -29,6 +29,7 @@ _EXPLAINED_CSV_FIELDS: Final = (
     "cause",
     "outlook",
     "summary",
+    "detail",
     "examinedAt",
 )
 
@@ -60,7 +61,7 @@ def _cause_row(count: RejectionCount) -> list[str]:
     if not (count.example and count.example.cause):
         return [str(count.rejections), "-", "-", count.name, "-"]
     cause = count.example.cause
-    example = f"{count.example.gang} at {cause.position}: {cause.summary}"
+    example = f"{cause.object} at {cause.position}: {cause.text}"
     return [str(count.rejections), str(count.jobs), str(count.stuck), count.name, example]
 
 
@@ -113,8 +114,8 @@ def _cause_cells(rejection: Rejection, told: set[RejectionCause]) -> list[Cell]:
     if cause in told:
         return [outlook, (f"as at {cause.position}", FAINT)]
     if cause.position == rejection.position:
-        return [outlook, cause.summary]
-    return [outlook, f"at {cause.position}: {cause.summary}"]
+        return [outlook, rejection.cause_text]
+    return [outlook, f"at {cause.position}: {rejection.cause_text}"]
 
 
 def rejections_csv(answer: RejectionPage | RejectionCounts, *, has_causes: bool = False) -> str:
@@ -135,6 +136,7 @@ def _csv_values(rejection: Rejection) -> dict[str, str | int | None]:
             cause=cause.code,
             outlook=cause.outlook,
             summary=cause.summary,
+            detail=cause.detail,
             examinedAt=cause.position,
         )
     return values

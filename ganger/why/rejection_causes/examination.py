@@ -3,10 +3,14 @@
 from collections.abc import Hashable
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
+from ganger.domain.findings.shortage import NodeShortage
+from ganger.domain.findings.shortage_words import main_obstacle
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.history import MAX_PAUSE_US, decode_attempt
 from ganger.history.logged_rejections import LoggedRejection
@@ -28,6 +32,9 @@ _MAX_CACHED: Final = 20_000
 _MAX_LIST_US: Final = 60 * SECOND
 """A recorder's first read of a cluster goes on as long as another kind is listed within this time."""
 
+_BURST_US: Final = SECOND
+"""Another scheduler's verdicts and bindings of one cycle reach a record within this time."""
+
 _NO_CAUSE: Final = Finding(
     code=f"{Stage.SCHEDULING}.nothingFound",
     status=Effect.UNKNOWN,
@@ -40,20 +47,24 @@ class Examination(NamedTuple):
     """The headline of `why` at `position`, for no reader yet. Equal causes have the same `cause_key`."""
 
     position: int
+    object: str
     job: str
     code: str
     outlook: Outlook | None
     summary: Phrase
+    detail: Phrase
     needs_change: bool
     cause_key: Hashable
 
     def render_for(self, audience: Audience) -> RejectionCause:
         return RejectionCause(
             position=self.position,
+            object=self.object,
             job=self.job,
             code=self.code,
             outlook=self.outlook,
             summary=audience.render(self.summary),
+            detail=audience.render(self.detail),
         )
 
 
@@ -68,7 +79,11 @@ def ends_wait(gang: str, event: StoredEvent) -> bool:
     """Return True if an event of the gang's history gives a member its node, or deletes the gang."""
     if event.type == ATTEMPT:
         return decode_attempt(event).outcome == "scheduled"
-    return event.type in (ev.PodPlaced.__name__, f"{gang.partition('/')[0]}Deleted")
+    return event.type == ev.PodPlaced.__name__ or deletes_gang(gang, event)
+
+
+def deletes_gang(gang: str, event: StoredEvent) -> bool:
+    return event.type == f"{gang.partition('/')[0]}Deleted"
 
 
 class PastGangs:
@@ -79,19 +94,28 @@ class PastGangs:
         self._log = cluster.log
         self._cache = cache
         self._cases = PastCases(cluster)
+        self._later_cases = PastCases(cluster)
         self._list_ends: dict[int, int] = {}
 
     def examine(self, rejection: LoggedRejection) -> Examination:
-        key = rejection.gang, self._position_to_examine(rejection)
-        examination = self._cache.get(key)
+        """Examine a rejection. If a gang seems to fit, a record may still lack what its scheduler knew."""
+        first = self._examine_once(self._cases, rejection.gang, self._position_to_examine(rejection))
+        if rejection.attempt is not None or first.code != Code.SCHEDULING_FITS_NOW:
+            return first
+        after_burst = max(self._log.position_at(rejection.at + _BURST_US), first.position)
+        later = self._examine_once(self._later_cases, rejection.gang, after_burst)
+        return later if later.needs_change else first
+
+    def _examine_once(self, cases: PastCases, gang: str, position: int) -> Examination:
+        examination = self._cache.get((gang, position))
         if examination is None:
-            examination = _examine(self._cases, *key)
-            self._cache.put(key, examination)
+            examination = _examine(cases, gang, position)
+            self._cache.put((gang, position), examination)
         return examination
 
     def job_of(self, rejection: LoggedRejection) -> str:
         case = self._cases.case_at(Ref.parse(rejection.gang), self._position_to_examine(rejection))
-        return rejection.gang if case is None else _job_of(case)
+        return rejection.gang if case is None else _job_of(case).subject
 
     def _position_to_examine(self, rejection: LoggedRejection) -> int:
         """Return the rejection's position. If it was read in a list, the rest of the cluster must follow."""
@@ -124,32 +148,64 @@ class PastGangs:
         return self._list_ends[at]
 
 
-def _job_of(case: Case) -> str:
-    return (case.ref if case.record is None else case.job_of(case.record)).subject
+def _job_of(case: Case) -> Ref:
+    return case.ref if case.record is None else case.job_of(case.record)
 
 
 def _examine(cases: PastCases, gang: str, position: int) -> Examination:
-    case = cases.case_at(Ref.parse(gang), position)
+    ref = Ref.parse(gang)
+    case = cases.case_at(ref, position)
     if case is None:
-        return _to_examination(position, gang, _NO_CAUSE)
-    with CheckGuard(case.ref) as guard:
-        found = with_holders_of_shortages(case, findings_of(case))
-        findings, prospect = shown_findings_and_prospect(case, found)
-        outlook = None if prospect is None else prospect.outlook
-        return _to_examination(position, _job_of(case), next(iter(findings), _NO_CAUSE), outlook)
+        return _to_examination(position, ref, ref, _NO_CAUSE)
+    with CheckGuard(ref) as guard:
+        job = _job_of(case)
+        if (of_job := _headline_of_owner(case, job)) is not None:
+            return _to_examination(position, job, job, *of_job)
+        return _to_examination(position, case.ref, job, *_headline_of(case))
     assert guard.failure is not None
-    return _to_examination(position, gang, guard.failure)
+    return _to_examination(position, ref, ref, guard.failure)
+
+
+def _headline_of(case: Case) -> tuple[Finding, Outlook | None]:
+    findings, prospect = shown_findings_and_prospect(case, with_holders_of_shortages(case, findings_of(case)))
+    return next(iter(findings), _NO_CAUSE), None if prospect is None else prospect.outlook
+
+
+def _headline_of_owner(case: Case, job: Ref) -> tuple[Finding, Outlook] | None:
+    """Return the headline of a single Pod's job, if it says why such Pods get no nodes.
+
+    One Pod may only have to wait for a node, while its job needs more nodes than there are.
+    """
+    pod = case.record
+    if not isinstance(pod, Pod) or job == case.ref:
+        return None
+    owner = Case(case.cluster, case.state, case.now, job)
+    if {each.spec.shape for each in owner.job.pending} != {pod.spec.shape}:
+        return None
+    cause, outlook = _headline_of(owner)
+    if outlook is None or cause.stage is not Stage.SCHEDULING or not cause.needs_change:
+        return None
+    return cause, outlook
 
 
 def _to_examination(
-    position: int, job: str, cause: Finding, outlook: Outlook | None = Outlook.UNKNOWN
+    position: int, asked: Ref, job: Ref, cause: Finding, outlook: Outlook | None = Outlook.UNKNOWN
 ) -> Examination:
     return Examination(
         position=position,
-        job=job,
+        object=asked.subject,
+        job=job.subject,
         code=cause.code,
         outlook=outlook,
         summary=cause.summary,
+        detail=_detail_of(cause),
         needs_change=cause.needs_change,
         cause_key=(key_of_cause(cause), outlook),
     )
+
+
+def _detail_of(cause: Finding) -> Phrase:
+    """Return the one fact that the summary lacks most. A lack of capacity often needs none."""
+    if cause.summary not in cause.facts:
+        return cause.first_fact
+    return main_obstacle(cause.shortage) if isinstance(cause.shortage, NodeShortage) else ()

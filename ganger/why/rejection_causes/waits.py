@@ -29,7 +29,7 @@ from ganger.history.rejections import (
     select_rejections,
 )
 from ganger.store.chain import StoredEvent
-from ganger.why.rejection_causes.examination import ExaminationCache, PastGangs, ends_wait
+from ganger.why.rejection_causes.examination import ExaminationCache, PastGangs, deletes_gang, ends_wait
 from ganger.why.waiting.overview import CheckTimeLimit
 from ganger.worker.cluster import Cluster
 
@@ -96,8 +96,9 @@ class WaitExaminer:
         self._sees = sees
         self._may_ask_why = may_ask_why
         self._unwanted = unwanted
-        self._jobs: dict[str, str] = {}
+        self._jobs: dict[str, tuple[str | None, int]] = {}
         self.notes: set[str] = set()
+        self.codes: set[str] = set()
 
     def causes_of(self, rejections: Sequence[LoggedRejection]) -> dict[int, RejectionCause]:
         """Return the causes by the positions of `rejections`. A rejection that was not examined has none."""
@@ -137,10 +138,17 @@ class WaitExaminer:
                     )
 
     def job_of(self, rejection: LoggedRejection) -> str | None:
-        """Return the subject of the job that owns the gang; None if it was not looked up in time."""
-        if rejection.gang not in self._jobs and self._has_time():
-            self._jobs[rejection.gang] = self._past.job_of(rejection)
-        return self._jobs.get(rejection.gang)
+        """Return the subject of the gang's job; None after the deadline. Call it in the order of the log."""
+        gang = rejection.gang
+        job, known_at = self._jobs.get(gang, (None, 0))
+        if job is not None:
+            events = self._cluster.log.history(gang, after=known_at, until=rejection.position)
+            if any(deletes_gang(gang, event) for event in events):
+                job = None
+        if job is None and self._has_time():
+            job = self._past.job_of(rejection)
+        self._jobs[gang] = job, rejection.position
+        return job
 
     def _is_allowed(self, gang: str) -> bool:
         if self._may_ask_why(gang):
@@ -166,7 +174,12 @@ class WaitExaminer:
             for step in self._read_steps(gang, min(positions), max(positions), until)
         ]
         steps.sort(key=lambda each: each[1].position)  # so that one State only moves forward
-        return list(self._follow_waits(steps))
+        waits = list(self._follow_waits(steps))
+        asked = {each.position for each in rejections}
+        for wait in waits:
+            if any(each.position in asked for each in wait.rejections):
+                self.codes.add(wait.cause.code)
+        return waits
 
     def _read_steps(self, gang: str, first: int, last: int, until: int) -> Iterator[_Step]:
         """Yield the steps of a gang from `first` to `last`, and beyond these to the nearest ends of waits."""

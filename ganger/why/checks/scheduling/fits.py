@@ -47,7 +47,7 @@ class FitsOrCannotTellCheck(Check):
     """
 
     codes = (
-        "scheduling.fitsNow",
+        Code.SCHEDULING_FITS_NOW,
         Code.SCHEDULING_FITS,
         Code.SCHEDULING_NODES_CHOSEN,
         Code.SCHEDULING_NOT_JUDGED,
@@ -116,7 +116,7 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
             case, unit, doubt, agrees=None if unit.dry_run.unmodelled_fields_reason else agrees or None
         )
     elif unit.dry_run.refuses_at_refusal_time:
-        code = "scheduling.fitsNow"
+        code = Code.SCHEDULING_FITS_NOW
         left_out = {pod.key for pod in unit.pods} - {
             each.pod for each in unit.dry_run.opinion.decision.bindings
         }

@@ -176,7 +176,7 @@ def _fits_finding(
     finding = replace(finding, agrees=_agreement_with_queue(dry_run))
     if finding.agrees and (scheduler := _gating_scheduler(dry_run)):
         clauses = ((f"{FITS_NOW}: {fits}",), (f"{scheduler} has not let it into its queue since",))
-        return replace(finding, code="scheduling.fitsNow", clauses=clauses)
+        return replace(finding, code=Code.SCHEDULING_FITS_NOW, clauses=clauses)
     return finding
 
 
