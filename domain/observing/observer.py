@@ -388,6 +388,8 @@ class Observer:
         version = seen.version
         if kind is NODE:
             node = decode_as(seen.object, TrimmedNode)
+            if node.status.allocatable is None:  # as the API server does, in SetDefaults_NodeStatus
+                node.status.allocatable = node.status.capacity
             metadata, body = node.metadata, msgspec.Raw(canonical_json(node))
         else:
             metadata = decode_as(seen.object, TrimmedObject).metadata

@@ -30,9 +30,8 @@ def why(ganger, objects, *, is_simulated=True):
 
 
 @pytest.mark.parametrize("others", [[], [node("b", gpu=4)]], ids=["alone", "beside a good node"])
-@pytest.mark.parametrize(
-    ("field", "is_simulated"), [("allocatable", True), ("allocatable", False), ("capacity", True)]
-)
+@pytest.mark.parametrize("field", ["allocatable", "capacity"])
+@pytest.mark.parametrize("is_simulated", [True, False])
 def test_the_field_is_named_with_a_tested_remedy(ganger, field, others, is_simulated):
     out = why(ganger, [bare_node(field), *others, *gang(1 + len(others))], is_simulated=is_simulated)
     assert "status.allocatable.pods is missing or 0" in out
@@ -48,3 +47,10 @@ def test_the_remedy_says_what_else_is_needed(ganger):
 def test_the_remedy_starts_the_gang(ganger):
     assert REMEDY in why(ganger, [node("a", gpu=4, pods=0), *gang(1)])
     assert "Scheduled" in why(ganger, [node("a", gpu=4, pods=110)])
+
+
+@pytest.mark.parametrize(("given", "fits"), [({}, True), ({"allocatable": {"pods": "110"}}, False)])
+def test_capacity_in_a_file_counts_only_without_allocatable(ganger, given, fits):
+    status = {"capacity": node("a", gpu=4)["status"]["allocatable"], **given}
+    out = why(ganger, [node("a") | {"status": status}, *gang(1)], is_simulated=False)
+    assert ("fits on a" in out) == fits
