@@ -6,7 +6,8 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.history.lookup.jobs import all_jobs, top_level_job_of
@@ -109,6 +110,8 @@ def _links(cluster: Cluster, state: State, objects: Sequence[Mapping[str, Any]])
         yield ref, _as_in_manifest(top_level_job_of(cluster, state, record))
         if (root := root_group_of(state, record)) is not None:
             yield ref, Ref.parse(root.subject)
+        elif isinstance(record, Pod) and record.group:  # a missing group, as with an invalid minimum
+            yield ref, Ref.parse(f"{POD_GROUP.name}/{record.group}")
 
 
 def _subject_of(manifest: Mapping[str, Any]) -> Ref:

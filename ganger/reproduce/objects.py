@@ -12,9 +12,12 @@ import msgspec
 
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, KINDS, NODE, PRIORITY_CLASS, WORKLOAD
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 from ganger.domain.observing.observer import Observation
+from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.read_objects import REPORT_KINDS
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import SUMMARY
@@ -36,6 +39,7 @@ from ganger.reproduce.kube_events import (
     newest_verdicts,
     restore_event,
 )
+from ganger.schedule.desired_status import desired_pod_status
 from ganger.sources.reading.dump_writer import trim_for_dump
 from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpMetadata
 from ganger.worker.cluster import Cluster
@@ -122,6 +126,8 @@ def _restore_object(
     """Return the object as its cluster has it; None for a group that ganger derives from other objects."""
     if isinstance(record, Group) and record.foreign:
         return restore_foreign_gang(state, record, manifest, verdicts)
+    if isinstance(record, Pod) and not state.is_observe_only:
+        record = _with_condition_of_gate(state, record)
     restored = as_api_object(record, manifest)
     del restored["metadata"]["resourceVersion"]
     if version := alpha_version_of(manifest["metadata"].get("annotations")):
@@ -135,6 +141,21 @@ def _restore_object(
     elif verdicts:
         restored.setdefault("status", {})["conditions"] = [condition_of(each) for each in verdicts.values()]
     return restored
+
+
+def _with_condition_of_gate(state: State, pod: Pod) -> Pod:
+    """Give a Pod whose gang is not tried the condition that `ganger schedule` writes, but does not log.
+
+    In a file, that condition shows that the Pod's scheduler runs, and that it obeys the gang labels.
+    """
+    entity = state.entity_of(pod)
+    if entity is None or entity.gate is None:
+        return pod
+    is_gang_rule = entity.gate == BELOW_MINIMUM or entity.gate.plugin == OWN_PLUGIN
+    needs_ganger = pod.spec.scheduler != DEFAULT_SCHEDULER or is_in_gang_of_its_label(pod)
+    if is_gang_rule and needs_ganger and (status := desired_pod_status(state, entity, pod)):
+        return msgspec.structs.replace(pod, condition=status.condition)
+    return pod
 
 
 def _add_trouble_status(pod: dict[str, Any], trouble: dict[str, Any]) -> None:

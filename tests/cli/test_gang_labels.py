@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.published_policy import POLICY, policy_annotation
 from ganger.testing.manifests import node, pod
 from support.real_cluster.cluster import gang_labels
 
@@ -73,3 +75,55 @@ def test_an_old_log_replays_and_its_gangs_form_when_it_is_continued(ganger):
     assert "`ganger run`" in ganger("why", "named-0").out
     assert run(ganger) == ["named-0", "named-1", "ring-0", "ring-1", "ring-2"]
     assert len(run(ganger, node("b", gpu=1))) == 8
+
+
+def members(name, *minimums, **spec):
+    return [
+        pod(f"{name}-{index}", gpu=1, labels=gang_labels(name, minimum), **spec)
+        for index, minimum in enumerate(minimums)
+    ]
+
+
+def main_cause(ganger, *words):
+    main = json.loads(ganger("why", *words, "-o", "json", "--deadline", "0").out)["findings"][0]
+    return main["code"], main["summary"]
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "waits"), [("ganger", True), ("renamed", True), ("default-scheduler", False)]
+)
+def test_in_a_file_only_the_pods_of_ganger_wait_for_their_minimum(ganger, scheduler, waits):
+    running, pending = members("ring", 3, 3, schedulerName=scheduler)
+    running["spec"]["nodeName"] = "a"
+    annotations = {POLICY: policy_annotation(State().config, "leader")}
+    lease = {
+        "apiVersion": "coordination.k8s.io/v1",
+        "kind": "Lease",
+        "metadata": {"name": "renamed", "namespace": "kube-system", "annotations": annotations},
+        "spec": {"holderIdentity": "leader"},
+    }
+    source = saved(lease, node("a", gpu=3), running | {"status": {"phase": "Running"}}, pending)
+    code, _ = main_cause(ganger, "podgroup/ring", "-f", source)
+    assert (code == "scheduling.minimum") == waits
+
+
+@pytest.mark.parametrize("scheduler", ["ganger", "default-scheduler"])
+@pytest.mark.parametrize(
+    ("minimums", "first"),
+    [
+        pytest.param((3, 3), {"nodeName": "a"}, id="lost members"),
+        pytest.param((3, 3), {}, id="never complete"),
+        pytest.param(("two", 2), {}, id="invalid minimum"),
+    ],
+)
+def test_a_gang_that_is_not_tried_is_reproduced_without_other_gangs(ganger, minimums, first, scheduler):
+    ring = members("ring", *minimums, schedulerName=scheduler)
+    ring[0]["spec"] |= first
+    run(ganger, node("a", gpu=3), *ring, *members("other", 4, 4, 4, 4, schedulerName=scheduler))
+    result = ganger("reproduce", "pod/ring-1", "-o", "json")
+    assert result.code == 0, result.err
+    kept = [each["metadata"]["name"] for each in json.loads(result.out)["items"] if each["kind"] == "Pod"]
+    assert kept == ["ring-0", "ring-1"]
+    Path("small.json").write_text(result.out)
+    assert main_cause(ganger, "pod/ring-1", "-f", "small.json") == main_cause(ganger, "pod/ring-1")
+    assert "has answered" not in ganger("why", "pod/ring-1", "-f", "small.json").out

@@ -229,6 +229,16 @@ def test_gang_starts_whole_and_counts_succeeded_pods_of_the_same_job(make, api_v
     assert world.run() == ["g-2"]
 
 
+def test_gang_that_lost_members_waits_until_all_are_replaced():
+    world = SchedulerWorld()
+    world.see(*gang("a", 3, on="n", phase="Running"))
+    world.see(member("a-1", 3), member("a-2", 3), change="DELETED")
+    world.see(member("a-3", 3))
+    assert world.run() == []
+    world.see(member("a-4", 3))
+    assert world.run() == ["a-3", "a-4"]
+
+
 def test_reused_gang_name_takes_the_minimum_of_its_new_pods():
     world = SchedulerWorld()
     world.see(member("g-old", 1, on="n", phase="Succeeded"), member("g-0", 3))

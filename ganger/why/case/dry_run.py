@@ -16,8 +16,10 @@ from ganger.advising.scheduler_verdicts import (
 )
 from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
-from ganger.domain.state.gating import BELOW_MINIMUM
-from ganger.domain.state.queue import Lane
+from ganger.domain.kube.profile import GANGER_SCHEDULER
+from ganger.domain.state.gating import BELOW_MINIMUM, is_in_gang_of_its_label
+from ganger.domain.state.queue import OWN_PLUGIN, Lane
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
@@ -64,7 +66,7 @@ class DryRunCycle:
             self.state.is_observe_only
             and self.reported.gang_system is not None
             and not self.reported.gang_system.schedules
-            and BELOW_MINIMUM.text not in self.reported.message  # as `ganger schedule` says of such a gang
+            and not self._scheduler_awaits_minimum
         )
         return DryRunScheduler(
             self.cluster,
@@ -75,6 +77,16 @@ class DryRunCycle:
             shared=self._shared,
             made=self.unit.trial.made,
         )
+
+    @property
+    def _scheduler_awaits_minimum(self) -> bool:
+        """Whether `ganger schedule` has the gang, and so tries none of its Pods while they are too few."""
+        if BELOW_MINIMUM.text in self.reported.message:
+            return True
+        if self.group is None or self.group.followers:  # the policy `gpu` tries a leader alone
+            return False
+        names = {pod.spec.scheduler for pod in self.unit.pods if is_in_gang_of_its_label(pod)}
+        return any(name == GANGER_SCHEDULER or published_policy(self.state, name) for name in names)
 
     @cached_property
     def opinion(self) -> DryRunDecision | None:
@@ -116,9 +128,8 @@ class DryRunCycle:
         if state.observed is None:
             return None
         if self.opinion is None:
-            lacks_group = (
-                entity is not None and entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE
-            )
+            gate = None if entity is None else entity.gate
+            lacks_group = gate is not None and gate.lane is Lane.INCOMPLETE and gate.plugin != OWN_PLUGIN
             if (
                 entity
                 and lacks_group
