@@ -14,6 +14,7 @@ _ALWAYS_KEPT: Final = frozenset(
         ("metadata", "namespace"),
         ("metadata", "ownerReferences"),
         ("metadata", "deletionTimestamp"),
+        ("metadata", "deletionGracePeriodSeconds"),  # the deletion began so long before its timestamp
         ("spec", "nodeName"),
         ("spec", "schedulingGroup"),
         ("spec", "suspend"),

@@ -20,6 +20,7 @@ import msgspec
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.reproduce.answers import Answer, answer_of, answer_of_dump, culprits_of
 from ganger.reproduce.belonging import Belonging
@@ -103,6 +104,11 @@ def _describe_limits(wanted: Answer, answer: Answer, result: Rerun | None) -> It
     if result.faults:
         _, fault = min(result.faults)
         yield f"`ganger apply` refuses this List: {fault}"
+    elif not result.is_rejected and result.terminated:
+        yield (
+            "`ganger run` may not reject this job: it starts once the grace period of the terminating Pods"
+            f" ({first_few(result.terminated)}) is over"
+        )
     elif not result.is_rejected and (answer.is_refused or result.outcome):
         yield "`ganger run` may not reject this job: `ganger apply` takes no scheduler, policy or controller"
 

@@ -5,12 +5,14 @@ from copy import deepcopy
 from itertools import count
 from typing import Any, Final, NamedTuple, NoReturn
 
+import msgspec
+
 from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
 from ganger.domain.admission.resources import is_native_resource
 from ganger.domain.errors import Refused
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, PRIORITY_CLASS
-from ganger.domain.log.events import Event
+from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
 from ganger.domain.state.reducer import fold
@@ -26,10 +28,12 @@ _UNKNOWN_IMAGE: Final = "unknown"
 
 class Rerun(NamedTuple):
     """`faults` has what `apply` refuses, with the index of the object. `outcome` is that of the job's attempt
-    among the admitted objects, or empty if the job is not tried."""
+    among the admitted objects, or empty if the job is not tried. `terminated` has the keys of the
+    terminating Pods that end before that attempt."""
 
     faults: frozenset[tuple[int, str]]
     outcome: str
+    terminated: tuple[str, ...] = ()
 
     @property
     def is_rejected(self) -> bool:
@@ -45,12 +49,24 @@ def rerun(objects: Mapping[int, dict[str, Any]], waiting: Ref, now: int) -> Reru
     state = State()
     batch = Batch(state, _no_manifest, now=now, new_uid=map(str, count(1)).__next__)
     faults = frozenset(_apply(batch, objects))
+    # A List is run later than it was saved, when its grace periods are over.
+    terminated = tuple(_pods_ending_after_grace_period(batch))
+    for key in terminated:
+        batch.delete(POD, key, grace=0)
     fold(state, (Event(position, now, each) for position, each in enumerate(batch.payloads, 1)))
     record = state.pods.get(waiting.key) if waiting.kind == POD.name else None
     entity = None if record is None else queue_entity_of(state, record)
     if entity is None or entity.gate is not None:
         return Rerun(faults, "")
-    return Rerun(faults, decide_for(state, entity, now).attempt.outcome)
+    return Rerun(faults, decide_for(state, entity, now).attempt.outcome, terminated)
+
+
+def _pods_ending_after_grace_period(batch: Batch) -> Iterator[str]:
+    for added in batch.payloads:
+        if isinstance(added, PodAdded):
+            metadata = msgspec.json.decode(added.object)["metadata"]
+            if metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
+                yield added.key
 
 
 def _no_manifest(position: int) -> NoReturn:

@@ -182,6 +182,31 @@ def test_a_dump_gets_what_apply_needs(ganger, named):
     assert "Pod/default/p unschedulable" in run_again(ganger)
 
 
+def preemption(size, **metadata):
+    """Return a file in which a gang of `size` Pods has only one node, on which a Pod is terminating."""
+    victim = pod("victim", gpu=8, node="n", priority=-1) | {"status": {"phase": "Running"}}
+    victim["metadata"] |= {"deletionTimestamp": "2020-01-01T10:00:30Z", "deletionGracePeriodSeconds": 30}
+    victim["metadata"] |= {"creationTimestamp": "2020-01-01T10:00:00Z", **metadata}
+    return saved(node("n", gpu=8), victim, *gang(size))
+
+
+def test_a_victim_keeps_the_time_of_its_eviction(ganger):
+    reproduced(ganger, "podgroup/g", "-f", preemption(1))
+    times = "evicted at 2020-01-01T10:00:00Z, grace period until 2020-01-01T10:00:30Z"
+    assert times in why(ganger, "podgroup/g", "-f", "small.json")
+
+
+@pytest.mark.parametrize(
+    ("size", "finalizers", "starts"), [(1, [], True), (1, ["example.com/stay"], False), (2, [], False)]
+)
+def test_a_note_says_if_the_job_starts_once_terminating_pods_are_gone(ganger, size, finalizers, starts):
+    result = ganger("reproduce", "podgroup/g", "-f", preemption(size, finalizers=finalizers), "-o", "json")
+    Path("small.json").write_text(result.out)
+    assert ("PodGroup/default/g scheduled" in run_again(ganger)) == starts
+    assert ("`ganger run` may not reject" in result.err) == starts
+    assert ("terminating Pods (default/victim)" in result.err) == starts
+
+
 def test_a_note_says_what_apply_refuses(ganger):
     result = ganger("reproduce", "pod/a_b", "-f", saved(node("n", gpu=4), pod("a_b", gpu=8)))
     assert "`ganger apply` refuses this List: Pod a_b: metadata.name: Invalid value" in result.err
