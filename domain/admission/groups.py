@@ -4,7 +4,7 @@ The errors are in the order of the fields in the API's structs. Source: Kubernet
 validation of scheduling.k8s.io (KEP-4671, KEP-6012).
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from ganger.domain.admission import faults, names
@@ -28,9 +28,7 @@ from ganger.domain.admission.api_types.structs import fields_of
 from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
-from ganger.domain.state.gating import LABELS_SYSTEM
 from ganger.domain.state.objects import PREEMPT_LOWER
-from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 
 PROTECTION_FINALIZER = "scheduling.k8s.io/podgroup-protection"
 """The finalizer that blocks the deletion of a PodGroup while unfinished Pods refer to it."""
@@ -265,12 +263,3 @@ def _min_count_faults(path: str, gang: Any) -> list[FieldError]:
     if not minimum:
         return [faults.required(at)]
     return [] if minimum >= 1 else [faults.below_minimum(at, minimum, 1)]
-
-
-def is_derived_from_labels(group: Mapping[str, Any]) -> bool:
-    """Return whether ganger has made a stored PodGroup for the gang labels of Pods.
-
-    A copy that a user has applied is an ordinary PodGroup. Admission has given it a preemption policy.
-    """
-    system = (group["metadata"].get("annotations") or {}).get(SYSTEM_ANNOTATION)
-    return system == LABELS_SYSTEM and "preemptionPolicy" not in group["spec"]

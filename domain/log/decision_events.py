@@ -47,10 +47,11 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
         return configured.get(scheduler, DEFAULT_PROFILE)
 
     def with_implied_names(self) -> "SchedulerConfigured":
-        """Return the settings of a simulated cluster: without a configuration, it also serves `ganger`."""
-        if self != SchedulerConfigured():
+        """Return the settings of a simulated cluster: a lone default-scheduler also serves `ganger`."""
+        if self.scheduler_names != (DEFAULT_SCHEDULER,):
             return self
-        return SchedulerConfigured(scheduler_names=(DEFAULT_SCHEDULER, GANGER_SCHEDULER))
+        names = (DEFAULT_SCHEDULER, GANGER_SCHEDULER)
+        return msgspec.structs.replace(self, scheduler_names=names, profiles=self.profiles[:1] * 2)
 
     def for_scheduler(self, name: str) -> "SchedulerConfigured":
         """Return a configuration that covers a scheduler name: this one, or a copy of its first profile."""

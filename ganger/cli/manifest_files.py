@@ -17,6 +17,7 @@ from ganger.cli.errors import CannotDo
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
 from ganger.sources.saved.reader import read_saved_files
 from ganger.store.errors import BadArchive
@@ -97,6 +98,7 @@ def read_manifests(
 
     Raises CannotDo for a missing path or no manifests, and BadRequest with the location for bad syntax.
     """
+    from ganger.domain.state.labelled_manifests import groups_implied_by_pods
     from ganger.domain.workloads.jobs.pods_of_jobs import owners_of_given_pods
 
     documents: list[Document] = []
@@ -113,6 +115,9 @@ def read_manifests(
                 left_out.append(document.value)
             else:
                 documents += _expand_job_to_pods(document)
+    if implied := groups_implied_by_pods([each.value for each in documents]):
+        print_note(f"skipped: {count_noun(len(implied), 'PodGroup')} that the labels of the Pods declare")
+        documents = [each for index, each in enumerate(documents) if index not in implied]
     skipped = Counter(each["kind"] for each in left_out)
     if CONFIGURATION.name in skipped:
         warn(f"-f skips a {CONFIGURATION.name}; to try it, use `ganger whatif --config FILE`")

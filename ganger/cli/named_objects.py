@@ -1,6 +1,7 @@
 """Finds objects by the names that users type: with or without a kind, or by the job that made them."""
 
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from ganger.cli.console import print_note
@@ -29,7 +30,7 @@ def find_object(
 
     parts = split_name(words)
     only |= parts.namespace is not None
-    namespace, name = parts.namespace or namespace, parts.name.lower()
+    namespace, name = parts.namespace or namespace, _name_to_look_up(cluster, parts)
     state = cluster.state if position is None else cluster.state_at(position)
     kind = None if parts.kind is None else _find_non_job_kind(parts.kind)
     if kind is not None:
@@ -62,7 +63,7 @@ def find_job_or_object(
         with doubting_not_found(cluster.state, ""):
             return find_object_or_its_gang(cluster, words, namespace, position, only=only)
     only |= parts.namespace is not None
-    namespace, name = parts.namespace or namespace, parts.name.lower()
+    namespace, name = parts.namespace or namespace, _name_to_look_up(cluster, parts)
     state = cluster.state if position is None else cluster.state_at(position)
     finder = JobFinder(cluster, state, namespace, only=only)
     with doubting_not_found(state, namespace if only else ""):
@@ -74,6 +75,15 @@ def find_job_or_object(
     if cluster.is_observed:
         _print_last_preemption(cluster, state, match.name, match.namespace)
     return match
+
+
+def _name_to_look_up(cluster: "Cluster", parts: NameParts) -> str:
+    """Return a typed name in lower case, unless a gang has it as typed: its label can have capitals."""
+    lowered = parts.name.lower()
+    if lowered == parts.name or (parts.kind is not None and _find_non_job_kind(parts.kind) is not POD_GROUP):
+        return lowered
+    logged = cluster.log.search_object_keys(POD_GROUP.name, parts.name, page=100)
+    return parts.name if any(parts.name in key for key in chain(cluster.state.groups, logged)) else lowered
 
 
 def split_name_if_job_kind(words: tuple[str, ...]) -> NameParts | None:

@@ -43,6 +43,7 @@ class CapturedObject:
 
     record: Visible
     count: BudgetCounts | None
+    is_real: bool
 
 
 @dataclass(frozen=True)
@@ -160,7 +161,9 @@ def _copy_object_record(state: State, kind: str, key: str, now: int) -> Captured
     if record is None:
         return None
     count = pdb_statuses_of(state, kind, (key,)).get(key)
-    return CapturedObject(copy.copy(with_time_based_condition(state, record, now)), count)
+    return CapturedObject(
+        copy.copy(with_time_based_condition(state, record, now)), count, is_real=state.observed is not None
+    )
 
 
 def _has_visible_change(before: CapturedObject | None, after: CapturedObject | None, position: int) -> bool:
@@ -181,4 +184,5 @@ def _to_object_versions(step: RecordChange, manifests: Mapping[int, Mapping[str,
 
 
 def _to_api_object(side: CapturedObject, manifests: Mapping[int, Mapping[str, Any]]) -> dict[str, Any]:
-    return as_api_object(side.record, stored_manifest_of(side.record, manifests.__getitem__), side.count)
+    manifest = stored_manifest_of(side.record, manifests.__getitem__)
+    return as_api_object(side.record, manifest, side.count, is_real=side.is_real)

@@ -6,6 +6,7 @@ from typing import Any, Final
 from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
 from ganger.domain.kube.taints import format_taint, parse_taint
+from ganger.domain.state.labelled_manifests import gang_declared_by
 
 Shown = Mapping[str, Any]
 """An object as Kubernetes shows it."""
@@ -47,9 +48,9 @@ def policy_and_min_count_cells(shown: Shown) -> tuple[str, str]:
 
 
 def pod_group_name(shown: Shown) -> str:
-    """The name of a Pod's PodGroup; empty without one."""
+    """The name of a Pod's PodGroup, or of the gang in its label; empty without one."""
     name: str = (shown["spec"].get("schedulingGroup") or {}).get("podGroupName") or ""
-    return name
+    return name or gang_declared_by(shown) or ""
 
 
 def format_taints(shown: Shown) -> list[str]:

@@ -9,6 +9,7 @@ from typing import TypeAlias
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.describing.stop_words import describe_last_eviction
 from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref, RefList, always_visible, phrase
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
@@ -35,6 +36,8 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
 _Budget: TypeAlias = SearchBudget | RemedyCache | None
+
+_STAGES_ON_NODE = (Stage.BINDING, Stage.STARTUP)
 
 
 def why(
@@ -194,6 +197,8 @@ def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: 
     if last is None:
         return Conclusions.from_analysis(analysis)
     before, note = _last_wait_conclusions(last, kind, key, level), phrase(analysis.note)
+    if kind is not POD and any(each.stage in _STAGES_ON_NODE for each in before.findings):
+        before = _with_startup_until_deletion(before, past, kind, key, level)
     if (evicted := before.analysis.evicted) is not None:
         note = (*note, ", released for " if evicted.released else ", preempted by ", RefList.of(evicted.by))
     lost: Phrase = ()
@@ -205,15 +210,31 @@ def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: 
     return Conclusions(analysis, status, before.findings, started=started, before=before)
 
 
+def _with_startup_until_deletion(
+    placed: Conclusions, past: PastCluster, kind: Kind, key: str, level: int
+) -> Conclusions:
+    """Judge the startup of a deleted group by its end. Right after its attempt, no Pod runs yet."""
+    cluster = past.cluster
+    events = cluster.log.history(f"{kind.name}/{key}", until=past.state.position, newest_first=True)
+    gone = next(each for each in events if each.type == f"{kind.name}Deleted")
+    end = _object_conclusions(_before_deletion(cluster, kind, key, gone.position - 1), kind, key, level)
+    findings = tuple(each for each in end.findings if each.stage in _STAGES_ON_NODE)
+    status = SchedulingStatus.from_analysis(placed.analysis)
+    return replace(placed, status=status, findings=findings, started=end.started)
+
+
+def _before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) -> PastCluster:
+    position = position_before_deletion(cluster, kind, key, last)
+    return PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
+
+
 def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
     """Explain why a now deleted object was waiting; if it was scheduled, report its last state."""
     cluster, record = last.cluster, record_of(last.state, kind.name, key)
     was_never_tried = isinstance(record, Group) and last.deciding_attempt(kind, record) is None
     if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
         return _object_conclusions(last, kind, key, level)
-    position = position_before_deletion(cluster, kind, key, last.state.position)
-    began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
-    then = _object_conclusions(began, kind, key, level)
+    then = _object_conclusions(_before_deletion(cluster, kind, key, last.state.position), kind, key, level)
     if then.status.verdict is not VerdictKind.SCHEDULED:
         return then
     stood, wait = (

@@ -12,13 +12,13 @@ from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
 from ganger.domain.admission.faults import forbidden_error
-from ganger.domain.admission.groups import is_derived_from_labels
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, gang_label_of
+from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, Pod, PriorityClassFacts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
@@ -217,7 +217,6 @@ class Batch:
 
     def replace(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an existing object. Raises a Refused if the change is not admitted."""
-        manifest = self._without_shown_group(manifest, namespace)
         return self._add_admitted_object(admit.update(self, manifest, namespace=namespace))
 
     def replace_status(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
@@ -226,7 +225,6 @@ class Batch:
 
     def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
-        manifest = self._without_shown_group(manifest, namespace)
         self._free_name_for_pod_group(manifest, namespace)
         return self._add_admitted_object(
             admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
@@ -237,15 +235,18 @@ class Batch:
         from ganger.domain.admission.configuration.read import read_configuration  # slow, seldom needed
 
         read = read_configuration(document)
-        changed = self._config not in (read.config, read.config.with_implied_names())
+        config = read.config
+        if self._state.observed is None and GANGER_SCHEDULER in self._config.scheduler_names:
+            config = config.with_implied_names()
+        changed = config != self._config
         if changed:
-            self._config = read.config
-            self.payloads.append(read.config)
+            self._config = config
+            self.payloads.append(config)
         return RequestOutcome(
             CONFIGURATION,
             "",
             "configured" if changed else "unchanged",
-            dump_configuration(read.config),
+            dump_configuration(config),
             read.notes,
         )
 
@@ -254,6 +255,11 @@ class Batch:
         if kind is POD_GROUP and (outcome := self._outcome_of_deleting_labelled_gang(key)) is not None:
             return outcome
         return self._add_removal(delete(self, kind, key, now=self.now, grace=grace))
+
+    def delete_all(self, targets: Iterable[tuple[Kind, str]], *, grace: int | None) -> list[RequestOutcome]:
+        """Delete objects in order. A labelled gang is answered last, since it may go with later Pods."""
+        outcomes = [self.delete(kind, key, grace=grace) for kind, key in targets]
+        return [self.delete(each.kind, each.key) if each.change == "unchanged" else each for each in outcomes]
 
     def remove(self, kind: Kind, key: str) -> None:
         """Remove an existing object at once, whatever its finalizers are."""
@@ -302,7 +308,7 @@ class Batch:
             self.payloads.append(event)
 
     def serve_scheduler(self, name: str | None) -> None:
-        """Log that a simulated cluster without a configuration serves `ganger`, if that is `name`.
+        """Log that a simulated cluster serves `ganger`, if that is `name` and its configuration implies it.
 
         As an event, this leaves the logs of releases that ignored such Pods as they were.
         """
@@ -342,25 +348,15 @@ class Batch:
         if stored is not None and manifest["metadata"].get("uid") != stored["metadata"]["uid"]:
             self._add_gang_events(self._gangs.free_key(key))
 
-    def _without_shown_group(self, manifest: dict[str, Any], namespace: str | None) -> dict[str, Any]:
-        """Drop the `schedulingGroup` that a Pod of a labelled gang is shown with, but does not have."""
-        pod = self._state.pods.get(_key_if_of_kind(POD, manifest, namespace) or "")
-        if pod is None or not self._forms_gangs or not gang_label_of(pod):
-            return manifest
-        match manifest.get("spec"):
-            case {"schedulingGroup": {"podGroupName": name}, **spec} if (
-                f"{pod.namespace}/{name}" == pod.group
-            ):
-                return manifest if _pod_group_key(self._manifest_of(pod)) else {**manifest, "spec": spec}
-            case _:
-                return manifest
-
     def _outcome_of_deleting_labelled_gang(self, key: str) -> RequestOutcome | None:
         """Answer the deletion of a PodGroup that goes with its last Pod anyway; None for other groups."""
         group = self.get(POD_GROUP.name, key)
         if group is not None and self.is_labelled_gang(key):
-            warning = f"the PodGroup stays until its Pods are deleted: {_STANDS_FOR_LABELS}"
-            return RequestOutcome(POD_GROUP, key, "terminating", dict(group), (warning,))
+            members = [self.get(POD.name, pod.key) for pod in self._state.pods.values() if pod.group == key]
+            if all(each is None or "deletionTimestamp" in each["metadata"] for each in members):
+                return RequestOutcome(POD_GROUP, key, "terminating", dict(group))
+            warning = f"PodGroup {key} is not deleted: {_STANDS_FOR_LABELS}, and goes with the last Pod"
+            return RequestOutcome(POD_GROUP, key, "unchanged", dict(group), (warning,))
         before = self._state.groups.get(key)
         if group is None and before is not None and is_derived_from_labels(self._manifest_of(before)):
             return RequestOutcome(POD_GROUP, key, "deleted", None)

@@ -115,7 +115,7 @@ class Cluster(CommittingLog, ObjectViews):
     ) -> "list[RequestOutcome]":
         """Delete objects as one batch. Raises NotFound, and deletes nothing, if one does not exist."""
         return self._execute_one(
-            lambda batch: [batch.delete(kind, key, grace=grace) for kind, key in targets],
+            lambda batch: batch.delete_all(targets, grace=grace),
             actor=actor,
             dry_run=dry_run,
         )

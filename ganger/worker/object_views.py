@@ -14,6 +14,7 @@ from ganger.domain.log.events import Added, Deletion, Event, PodAdded, PodUpdate
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
 from ganger.domain.state.budgets import BudgetCounts, compute_budget_status
 from ganger.domain.state.conditions import with_current_condition
+from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
@@ -83,8 +84,9 @@ class ObjectViews(FoldedLog):
         if record is None:
             return None
         manifest = record.body if isinstance(record, SystemClass) else self.manifest_at(record.manifest)
+        count = pdb_statuses_of(then, kind.name, [key]).get(key)
         return as_api_object(
-            self.record_as_of(record, state, now), manifest, pdb_statuses_of(then, kind.name, [key]).get(key)
+            self.record_as_of(record, state, now), manifest, count, is_real=then.observed is not None
         )
 
     def record_as_of(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
@@ -120,6 +122,7 @@ class ObjectViews(FoldedLog):
 
         `counts` has the computed status of PodDisruptionBudgets without a status, by key.
         """
+        is_real = self.state.observed is not None
         for start in range(0, len(records), MANIFESTS_AT_A_TIME):
             page = records[start : start + MANIFESTS_AT_A_TIME]
             manifests = self.manifests_at(
@@ -127,7 +130,7 @@ class ObjectViews(FoldedLog):
             )
             for record in page:
                 manifest = record.body if isinstance(record, SystemClass) else manifests[record.manifest]
-                yield as_api_object(record, manifest, counts.get(record.key))
+                yield as_api_object(record, manifest, counts.get(record.key), is_real=is_real)
 
 
 def manifest_in(event: Event) -> dict[str, Any]:
@@ -220,18 +223,19 @@ def as_admission_object(record: Visible, manifest: Mapping[str, Any]) -> dict[st
 
 
 def as_api_object(
-    record: Visible, manifest: Mapping[str, Any], count: BudgetCounts | None = None
+    record: Visible, manifest: Mapping[str, Any], count: BudgetCounts | None = None, *, is_real: bool = False
 ) -> dict[str, Any]:
     """The object as a user reads it, with conditions, nominated node and resourceVersion.
 
-    The gangs of other systems are shown as PodGroups, so their Pods get a `schedulingGroup`.
+    The gangs of other systems are shown as PodGroups, so their Pods get a `schedulingGroup`. Unless the
+    cluster `is_real`, the Pods of a labelled gang get none: applied again, they must form the same gang.
 
     `count` is the computed status of a PodDisruptionBudget without a status.
     """
     shown = as_admission_object(record, manifest)
     shown["metadata"]["resourceVersion"] = str(record.revision)
     if isinstance(record, Pod):
-        if record.group is not None:
+        if record.group is not None and (is_real or not is_in_gang_of_its_label(record)):
             shown["spec"].setdefault("schedulingGroup", {"podGroupName": record.group.partition("/")[2]})
         status = shown["status"]
         status.pop("nominatedNodeName", None)

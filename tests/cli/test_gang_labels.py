@@ -1,18 +1,21 @@
 """The commands on a simulated cluster whose Pods declare gangs by the two labels."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.domain.workloads.read_kinds.published_policy import POLICY, policy_annotation
-from ganger.testing.manifests import node, pod
+from ganger.testing.manifests import group, node, pod, priority_class
 from support.real_cluster.cluster import gang_labels
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
+GPU_POLICY = ROOT / "examples/policy-gpu.yaml"
 OLD_LOG = str(ROOT / "tests/data/ignored_labels/c5d04ca0.jsonl")
 """Written by a release that ignored the labels. It has bound 3 of the 4 Pods of `ring`, and has left the Pods
 of `named` to another scheduler. It has not yet tried the 2 Pods of `late`, of which 1 fits."""
@@ -127,3 +130,90 @@ def test_a_gang_that_is_not_tried_is_reproduced_without_other_gangs(ganger, mini
     Path("small.json").write_text(result.out)
     assert main_cause(ganger, "pod/ring-1", "-f", "small.json") == main_cause(ganger, "pod/ring-1")
     assert "has answered" not in ganger("why", "pod/ring-1", "-f", "small.json").out
+
+
+def gang(name, prefix="p", **spec):
+    return [pod(f"{prefix}-{index}", gpu=1, labels=gang_labels(name, 4), **spec) for index in range(4)]
+
+
+@pytest.mark.parametrize("end", ["deleted", "preempted"])
+def test_a_gang_that_ran_and_is_gone_has_no_cause(ganger, end):
+    assert len(run(ganger, node("a", gpu=4), priority_class("high", 9), *RING)) == 4
+    if end == "deleted":
+        ganger("delete", "-f", saved(*RING))
+    run(ganger, *gang("next", priorityClassName="high"))
+    out = ganger("why", "podgroup/ring").out
+    assert "is Deleted" in out
+    assert "could not start" not in out
+    assert "kubelet" not in out
+
+
+@pytest.mark.parametrize("kinds", ["nodes,pods", "nodes,pods,podgroups", "podgroups,nodes,pods"])
+def test_a_dump_makes_the_same_gang_in_a_new_store(ganger, kinds):
+    run(ganger, node("a", gpu=3), *gang("My_Gang"))
+    Path("dump.yaml").write_text(ganger("get", kinds, "-o", "yaml").out)
+    assert ganger("apply", "-f", "dump.yaml", "--store", "new.db").code == 0
+    ganger("run", "--until-settled", "--virtual-time", "--store", "new.db")
+    _, row = ganger("get", "podgroups", "--store", "new.db").out.splitlines()
+    assert row.split()[:6] == ["My_Gang", "Gang", "4", "4", "0", "Unschedulable"]
+    assert "room for 4 Pods" in ganger("why", "My_Gang", "-f", "dump.yaml").out
+
+
+def test_the_tables_name_the_members_of_a_gang(ganger):
+    run(ganger, *gang("ring"))
+    assert ganger("get", "pods").out.count(" ring ") == 4
+    run(ganger, group("ring", 1), pod("own", group="ring"))
+    for name, pods in (("ring", ["own"]), ("ring@labels", ["p-0", "p-1", "p-2", "p-3"])):
+        out = ganger("describe", "podgroup", name).out
+        assert re.findall(r"^ +(own|p-\d) ", out, re.MULTILINE) == pods
+
+
+@pytest.mark.parametrize("early", [0, 2, 4])
+def test_a_configuration_without_names_serves_ganger_with_its_profile(ganger, early):
+    scores = {"score": {"enabled": [{"name": "TaintToleration", "weight": 7}]}}
+    Path("config.yaml").write_text(f"{GPU_POLICY.read_text()}profiles: [{json.dumps({'plugins': scores})}]")
+    run(ganger, node("a", gpu=4), *RING[:early])
+    assert ganger("config", "set", "-f", "config.yaml").code == 0
+    assert len(run(ganger, *RING[early:])) == 4
+    first, second = json.loads(ganger("config", "show", "-o", "json").out)["profiles"]
+    assert second == first | {"schedulerName": "ganger"}
+    assert "unchanged" in ganger("config", "set", "-f", "config.yaml").out
+
+
+def test_the_first_pod_of_ganger_does_not_undo_the_configuration_of_a_fork(ganger):
+    run(ganger, node("a", gpu=3))
+    run(ganger, *RING)
+    filters = {"multiPoint": {"disabled": [{"name": "NodeResourcesFit"}]}}
+    kind = {"apiVersion": "kubescheduler.config.k8s.io/v1", "kind": "KubeSchedulerConfiguration"}
+    Path("config.json").write_text(json.dumps(kind | {"profiles": [{"plugins": filters}]}))
+    assert "Scheduled" in ganger("whatif", "--config", "config.json").out
+    assert "Scheduled" in ganger("whatif", "--at", "1", "--config", "config.json").out
+
+
+@pytest.mark.parametrize("command", ["why", "history", "describe"])
+def test_the_name_of_a_gang_can_have_capitals(ganger, command):
+    run(ganger, node("a", gpu=3), *gang("My_Gang"), *gang("my_gang", "q"))
+    for typed, meant in (("My_Gang", "p-0"), ("podgroup/My_Gang", "p-0"), ("MY_GANG", "q-0")):
+        assert meant in ganger(command, typed, *(["--level", "2"] if command == "why" else [])).out
+
+
+def test_the_pods_of_an_earlier_run_do_not_count_as_a_start(ganger):
+    run(ganger, node("a", gpu=4), *gang("train", annotations={RUN_SECONDS: "60"}))
+    run(ganger, node("a", gpu=3), *gang("train", "q"))
+    assert "cannot start" in ganger("why", "podgroup/train").out
+    assert " stuck " in ganger("rejections").out
+
+
+def test_deleting_the_group_alone_claims_no_deletion(ganger):
+    run(ganger, *RING)
+    answer = ganger("delete", "podgroup", "ring")
+    assert (answer.code, answer.out) == (1, "")
+    assert "it stands for the labels" in answer.err
+    answer = ganger("delete", "podgroup/ring", *(f"pod/ring-{index}" for index in range(4)))
+    assert (answer.code, answer.err) == (0, "")
+
+
+def test_a_higher_priority_is_named_in_the_pods(ganger):
+    run(ganger, node("a", gpu=4), pod("low", gpu=1))
+    run(ganger, *RING)
+    assert "name it in its Pods, and create them again" in " ".join(ganger("why", "ring").out.split())

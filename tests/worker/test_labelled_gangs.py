@@ -195,7 +195,7 @@ def test_the_group_follows_only_its_pods():
     edited["spec"]["schedulingPolicy"]["gang"]["minCount"] = 1
     with pytest.raises(Forbidden, match="change the labels"):
         cluster.apply([edited])
-    assert cluster.delete("PodGroup", "default/ring").change == "terminating"
+    assert cluster.delete("PodGroup", "default/ring").change == "unchanged"
     batch = new_batch(cluster)
     for key in cluster.state.pods:
         batch.delete(POD, key)

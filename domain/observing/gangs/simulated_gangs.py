@@ -12,7 +12,6 @@ from typing import Any
 from msgspec import Raw
 from msgspec.structs import replace
 
-from ganger.domain.admission.groups import is_derived_from_labels
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.log.envelope import canonical_json
@@ -23,6 +22,7 @@ from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedG
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import KnownObject, KnownObjects
 from ganger.domain.state.gating import GANG_NAME, gang_label_of
+from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION

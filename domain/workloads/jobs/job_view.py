@@ -12,6 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.state.gating import is_in_gang_of_its_label
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt, OwnerLookup
@@ -240,12 +241,21 @@ def _view_of_group(state: State, ownership: OwnershipIndex, ref: Ref) -> JobView
     pods = tuple(
         pod for leaf in state.leaf_group_keys(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
     )
+    if group.foreign and not state.members_of(group.key).bound:
+        # Beside running members, a saved cluster does not show to which run an ended Pod belongs.
+        pods = tuple(pod for pod in pods if not _is_from_earlier_run(pod, group))
     records: Sequence[Pod | Group] = pods or (group,)
     for node in _common_owners(ownership, records):
         job = _view_of_job(state, node)
         if job.groups == (group,) and all(pod.group is not None for pod in job.pods if is_active(pod)):
             return job._replace(ref=ref, pods=pods)
     return JobView(ref, pods=pods, groups=(group,))
+
+
+def _is_from_earlier_run(pod: Pod, group: Group) -> bool:
+    """Return whether an ended Pod was in an earlier gang with the same label. Each run has a new group."""
+    is_older = pod.arrival < group.arrival and pod.created_us < group.created_us
+    return pod.terminal and is_older and is_in_gang_of_its_label(pod)
 
 
 def _common_owners(ownership: OwnershipIndex, records: Iterable[Pod | Group]) -> list[JobNode]:

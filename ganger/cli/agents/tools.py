@@ -382,7 +382,7 @@ def _filter_jobs_by_name(
     Raises the errors of `resolve_job_name`.
     """
     text = "/".join(target.words).lower()
-    if found := [each for each in jobs if text in f"{each.job.kind.lower()}/{each.job.name}"]:
+    if found := [each for each in jobs if text in f"{each.job.kind}/{each.job.name}".lower()]:
         return found
     with resolve_job_name(questions, target, at) as named:
         told, _ = questions.why(named, at=at, level=0, deadline=0)

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_note
+from ganger.cli.console import print_note, warn
 from ganger.cli.manifest_files import add_location_to_errors, read_manifests
 from ganger.cli.named_objects import require_objects_exist
 from ganger.cli.settings import Settings, pass_settings
@@ -66,11 +66,17 @@ def command(
         )
     suffix = " (dry run)" if dry_run else ""
     for change in changes:
+        for warning in change.warnings:
+            warn(warning)
+        if change.change == "unchanged":
+            continue
         print(f'{change.kind.singular} "{change.name}" deleted{suffix}')
         if change.change == "terminating" and change.kind.name in REMOVAL_CONDITIONS:
             print_note(
                 f'{change.kind.singular} "{change.name}" stays until {REMOVAL_CONDITIONS[change.kind.name]}'
             )
+    if any(change.change == "unchanged" for change in changes):
+        raise click.exceptions.Exit(1)
 
 
 def _targets_to_delete(
@@ -115,4 +121,6 @@ def _delete_from_store(
             ]
         keys = require_objects_exist(cluster, targets)
         outcomes = cluster.delete(keys, grace=grace, dry_run=dry_run)
-    return [RequestResult(each.kind, each.key.rpartition("/")[2], each.change) for each in outcomes]
+    return [
+        RequestResult(each.kind, each.key.rpartition("/")[2], each.change, each.warnings) for each in outcomes
+    ]

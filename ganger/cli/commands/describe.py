@@ -12,6 +12,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.backends import Objects, open_object_backend
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
+from ganger.domain.state.labelled_manifests import gang_declared_by, gang_shown_by
 from ganger.tables.status_words import pod_group_name
 from ganger.tables.unsafe_characters import replace_unsafe_characters
 
@@ -53,10 +54,14 @@ def _pods_of_group_or_node(objects: Objects, kind: Kind, shown: ApiObject) -> Se
     name = shown["metadata"]["name"]
     if kind.name == "PodGroup":
         return [
-            pod
-            for pod in objects.list_objects(POD, shown["metadata"]["namespace"])
-            if pod_group_name(pod) == name
+            pod for pod in objects.list_objects(POD, shown["metadata"]["namespace"]) if _is_member(pod, shown)
         ]
     if kind.name == "Node":
         return [pod for pod in objects.list_objects(POD, None) if pod["spec"].get("nodeName") == name]
     return ()
+
+
+def _is_member(pod: ApiObject, group: ApiObject) -> bool:
+    if gang := gang_declared_by(pod):
+        return gang == gang_shown_by(group)
+    return bool(pod_group_name(pod) == group["metadata"]["name"])

@@ -13,6 +13,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.history.history import HistoryEntry
 from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
@@ -144,8 +145,11 @@ class RemoteObjectReader:
                 if ignore_not_found and refusal.reason == "NotFound":
                     continue
                 raise
-            gone = answer.get("kind") == "Status"
-            changes.append(RequestResult(kind, name, "deleted" if gone else "terminating"))
+            change = "deleted" if answer.get("kind") == "Status" else "terminating"
+            warnings = self._client.take_warnings()
+            if warnings and is_derived_from_labels(answer):
+                change = "unchanged"
+            changes.append(RequestResult(kind, name, change, warnings))
         return changes
 
     def _get_if_exists(self, path: str) -> ApiObject | None:

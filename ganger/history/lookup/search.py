@@ -110,7 +110,8 @@ def _objects_with_name_part(
     """Yield the objects in the log or the State whose name contains `part`, shortest name first."""
 
     def key_matches(key: str) -> bool:
-        return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
+        name = key if "/" in part else key.rpartition("/")[2]
+        return part in name.lower() and sees(f"{kind.name}/{key}")
 
     logged = cluster.log.search_object_keys(kind.name, part, page=MAX_SEARCH_CANDIDATES)
     keys = {
@@ -122,7 +123,7 @@ def _objects_with_name_part(
 
 
 def _key_has_exact_name(key: str, name: str) -> bool:
-    return f"/{key}".endswith(f"/{name}")
+    return f"/{key.lower()}".endswith(f"/{name}")
 
 
 def _enclosing_groups(cluster: Cluster, state: State, match: FoundObject) -> set[str]:

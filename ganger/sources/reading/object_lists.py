@@ -1,15 +1,19 @@
 """Turns saved lists of objects into the observations of one moment."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Any, Final
 
+import msgspec
+
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.kinds import Kind
+from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.log.events import KindListed
 from ganger.domain.log.upcasters import stated_scope
 from ganger.domain.observing.observer import Observation
+from ganger.domain.state.labelled_manifests import groups_implied_by_pods
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
 from ganger.domain.workloads.undeclared_kinds import (
     ObjectName,
@@ -103,13 +107,14 @@ def object_list_source(
     at = newest_time([*times, *(each.time for each in dumps)])
     asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))
     asked_for += infer_no_device_class_exists([each[0] for each in observations])
+    implied = _groups_shown_for_labels([each[0] for each in observations])
     tally.notes += saved.notes
     others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
     remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
     if_empty = f"{name} has no Node, Pod or PodGroup{f' ({remarks})' if remarks else ''}: {SAVE_AGAIN}"
     return ObservationSource(
         "objects",
-        (TimedObservation(at, *each) for each in observations),
+        (TimedObservation(at, *each) for index, each in enumerate(observations) if index not in implied),
         [*saved.lacks, *(lack for each in dumps for lack in each.lacks)],
         cluster=next((each.cluster for each in dumps), ""),
         listed=list(dict.fromkeys(asked_for)),
@@ -118,6 +123,24 @@ def object_list_source(
         active_pods={} if dumps else active_pods,
         scope=saved.scope.with_limits_of(*(stated_scope(each.scope, each.lacks) for each in dumps)),
     )
+
+
+def _groups_shown_for_labels(observations: Sequence[Observation]) -> set[int]:
+    """Return the indexes of the PodGroups that `ganger get` has shown for the labels of the saved Pods."""
+    groups = (each.object for each in observations if each.kind == POD_GROUP.name)
+    if not any(SYSTEM_ANNOTATION.encode() in msgspec.json.encode(each) for each in groups):
+        return set()
+    return groups_implied_by_pods([_decode_pod_or_group(each) for each in observations])
+
+
+def _decode_pod_or_group(seen: Observation) -> dict[str, Any]:
+    """Return the manifest of a Pod or a PodGroup; empty for other objects."""
+    if seen.kind not in (POD.name, POD_GROUP.name):
+        return {}
+    try:
+        return msgspec.json.decode(msgspec.json.encode(seen.object), type=dict[str, Any])
+    except (msgspec.DecodeError, UnicodeError, RecursionError):  # observing it reports what is wrong
+        return {}
 
 
 def _objects_with_kind_and_key(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:

@@ -10,13 +10,14 @@ from typing import Any, TypeVar, assert_never
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.admission.groups import is_derived_from_labels
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
+from ganger.domain.kube.profile import GANGER_SCHEDULER
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import SCHEDULER, canonical_json, decode_line
 from ganger.domain.log.events import Payload
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.store.chain import StoredEvent
@@ -72,7 +73,16 @@ class RequestReplayer:
             self._fork.append(batch.payloads, actor=decode_line(stored.line).actor)
 
     def _replay_event(self, batch: Batch, event: ev.Event) -> bool:
+        if self._is_implied_configuration(event):
+            return True  # it would undo the configuration of the fork, which derives its own
         return _add_request_to_batch(batch, self._fork.state, event.payload)
+
+    def _is_implied_configuration(self, event: ev.Event) -> bool:
+        """Return whether an event only adds the scheduler `ganger`, for a Pod of the same request."""
+        if not isinstance(event.payload, ev.SchedulerConfigured) or self._fork.state.observed is not None:
+            return False
+        has_more_events = self._next is not None and decode_line(self._next.line).batch <= event.position
+        return has_more_events and GANGER_SCHEDULER in event.payload.scheduler_names
 
 
 def _request_events(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.state.labelled_manifests import is_derived_from_labels
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.why.counterfactuals.search_context import SearchContext, leave_unchanged, remedy_naming_pods
@@ -104,7 +105,10 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     )
     if context.entity.is_pod:
         return remedy_naming_pods(remedy, context.waiting_pods)
-    whole = f" {format_subject(context.entity.name)} and all its members, and create them again"
+    where = f"{format_subject(context.entity.name)} and all its members"
+    if is_derived_from_labels(context.stored(context.entity.kind, context.entity.key)):
+        where = "its Pods"
+    whole = f" {where}, and create them again"
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting_pods))
 
 
