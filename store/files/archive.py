@@ -32,6 +32,7 @@ PROGRESS_INTERVAL: Final = 2000
 
 _GZIP: Final = b"\x1f\x8b"
 _FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
+_JSON_SPACE: Final = b" \t\r\n"
 _PREFIX: Final = b'{"hash":"'
 _EVENT_KEY: Final = b'","event":'
 _START_KEY: Final = b'","start":'
@@ -187,7 +188,7 @@ def _number_lines(source: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
     for number, line in enumerate(source, 1):
         if line.endswith(b"}\n"):
             yield number, line
-        elif content := line.rstrip():
+        elif content := line.rstrip(_JSON_SPACE):
             is_whole = line.endswith(b"\n") or _is_json(content)
             yield number, content + b"\n" if is_whole else content
 
@@ -283,7 +284,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
         )
     try:
         header = msgspec.json.decode(line, type=ArchiveHeader)
-        if canonical_json(header) != line.rstrip():
+        if canonical_json(header) != line.rstrip(_JSON_SPACE):
             raise ValueError("it is not in canonical form")
         _parse_hash(header.chain_hash)
         _check_header(header)
