@@ -26,11 +26,11 @@ MOMENTS = ("", "2026-01-14T07:00:00Z", "2026-01-24T02:00:00Z")
 def measure() -> list[Row]:
     """The worst of three moments."""
     with _demo_server() as url:
-        slowest = max(_ratio(f"{url}{GANG}?at={at}", f"{url}/ui/decisions?at={at}") for at in MOMENTS)
+        slowest = max(_ratio(f"{url}{GANG}?at={at}", f"{url}/ui/podgroups?at={at}") for at in MOMENTS)
         paths = ("/ui?", "/ui/decisions?", "/ui/pods?", "/ui/nodes?", f"{GANG}?", f"{GANG}?level=3&")
         largest = max(_fetch(f"{url}{path}at={at}")[1] for path in paths for at in MOMENTS) / 1_000
     return [
-        Row("P30", "first byte of a gang's page", "the page Decisions", slowest, THE_COST),
+        Row("P30", "first byte of a gang's page", "the page PodGroups", slowest, THE_COST),
         Row("P31", "the largest page, compressed", "", largest, " kB"),
         *first_page(),
     ]

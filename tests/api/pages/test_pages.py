@@ -380,7 +380,9 @@ def test_levels_2_and_3_show_node_details_and_link_to_the_json(rejected: Api, le
 
 def test_decisions_page_lists_an_attempt_with_a_link_to_its_position(rejected: Api) -> None:
     decisions = _page(rejected, "/ui/decisions")
-    assert re.search(r"Unschedulable PodGroup \S+ Insufficient", decisions.text)
+    assert re.search(
+        r"Unschedulable PodGroup \S+ stuck: it needs 2 nodes .* reasons Insufficient", decisions.text
+    )
     assert f"/ui{GANG}?at=5" in decisions.links
 
 
@@ -395,8 +397,9 @@ def test_findings_that_many_decisions_share_are_read_once(
 
     page = _page(rejected, "/ui/decisions")
 
-    assert page.text.count("Unschedulable PodGroup") > 3
-    assert event.call_count == 0  # they came with the first attempt
+    assert page.text.count("Unschedulable PodGroup") == 1
+    assert "7 rejections since" in page.text
+    assert event.call_count == 1  # for `why`; the repeats got them with the first attempt
 
 
 def test_pages_of_an_empty_cluster_show_empty_state_messages(api: Api) -> None:
