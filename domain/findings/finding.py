@@ -252,7 +252,9 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def first_fact(self) -> Phrase:
         """The first fact, with the fact that it announces if it ends with `:`. Empty without facts."""
-        first, second, *_ = *self.facts, (), ()
+        facts = iter(self.facts)
+        first = next(facts, ())
+        second = next(facts, ())
         return (*first, " ", *second) if second and _ends_with_colon(first) else first
 
     def with_shortage(self, shortage: NodeShortage | QuotaShortage) -> "Finding":
