@@ -38,6 +38,8 @@ LONG = [
     ("GET", "/ui?at=1"),
     ("GET", "/ui/nodes?at=1"),
     ("GET", "/ui/decisions?at=1"),
+    ("GET", "/ui/decisions"),
+    ("GET", f"{GANGER_V1}/rejections?explain=true"),
     ("GET", "/ui/report"),
     ("GET", "/ui/nodes/n"),
     ("GET", "/ui/namespaces/default/pods/p"),
@@ -53,7 +55,6 @@ SHORT = [
         "/api/v1/events",
         "/ui",
         "/ui/nodes",
-        "/ui/decisions",
     ),
     *(
         f"{GANGER_V1}/queue",

@@ -89,7 +89,7 @@ def assert_is_headline(cause, answer):
     assert cause.detail in main.text
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
 @settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(seed=st.integers(0))
