@@ -79,6 +79,8 @@ def test_readme_audit_snippet_prints_the_wait_that_it_shows(tmp_path: Path, venv
     (shown,) = map(json.loads, re.findall(r"(?s)```json\n(.*?)```", TEXT))
     assert shown.items() <= wait.items()
     assert wait["type"] == "GroupAttempted"
+    assert wait["message"] == "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
+    assert len(AUDIT.splitlines()) == 2
 
 
 @pytest.mark.slow

@@ -110,6 +110,8 @@ def test_tenant_gets_only_its_rows_and_counts(decided: Api, tmp_path: Path) -> N
     assert _row_names(html) == ["trainer"]
     assert "1 rejection of 1 job" in html
     assert "Insufficient cpu" not in html
+    assert "scheduling.resources" not in html
+    assert "9 cpu" not in html
     assert decided.client.get(f"{PAGE}?namespace=default", headers=bearer("ada")).status_code == 403
 
 
