@@ -3,10 +3,12 @@
 import os
 
 from alembic import context
-from sqlalchemy import Connection, create_engine
+from alembic.runtime.migration import MigrationInfo
+from sqlalchemy import Connection, create_engine, delete, insert
 
 from ganger.store.location import parse_location
-from ganger.store.tables import VERSION_TABLE, metadata
+from ganger.store.releases import FIRST_SCHEMA, SCHEMA_RELEASES, Requirement, schema_feature
+from ganger.store.tables import VERSION_TABLE, metadata, requirements
 
 
 def developer_url() -> str:
@@ -16,6 +18,20 @@ def developer_url() -> str:
     )
 
 
+def update_requirements(*_: object, **arguments: object) -> None:
+    """Add or remove the requirement of a migration, in its transaction."""
+    step = arguments["step"]
+    assert isinstance(step, MigrationInfo)
+    (revision,) = step.up_revision_ids
+    feature = schema_feature(revision)
+    if step.is_upgrade and revision >= FIRST_SCHEMA:
+        if revision not in SCHEMA_RELEASES:
+            raise LookupError(f"add migration {revision} to SCHEMA_RELEASES in store/releases.py")
+        context.execute(insert(requirements).values(Requirement(SCHEMA_RELEASES[revision], feature).row))
+    elif revision > FIRST_SCHEMA:
+        context.execute(delete(requirements).where(requirements.c.feature == feature))
+
+
 def migrate(connection: Connection) -> None:
     """Run the migrations in one transaction: all of them, or none."""
     context.configure(
@@ -23,6 +39,7 @@ def migrate(connection: Connection) -> None:
         target_metadata=metadata,
         version_table=VERSION_TABLE,
         transactional_ddl=True,
+        on_version_apply=update_requirements,
     )
     with context.begin_transaction():
         context.run_migrations()
@@ -35,6 +52,7 @@ def print_sql() -> None:
         target_metadata=metadata,
         version_table=VERSION_TABLE,
         literal_binds=True,
+        on_version_apply=update_requirements,
     )
     with context.begin_transaction():
         context.run_migrations()

@@ -44,6 +44,17 @@ streams = Table(
     UniqueConstraint("name", name="uq_streams_name"),
 )
 
+# Earlier releases read this table to learn whether they may use the store, so its columns must stay.
+requirements = Table(
+    "requirements",
+    metadata,
+    Column("feature", Text, primary_key=True),  # such as "schema 0013", see store.releases
+    Column("major", Integer, nullable=False),  # of the oldest release that can handle the feature
+    Column("minor", Integer, nullable=False),
+    Column("patch", Integer, nullable=False),
+    sqlite_with_rowid=False,
+)
+
 workers = Table(
     "workers",
     metadata,

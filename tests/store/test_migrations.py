@@ -19,6 +19,7 @@ from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.errors import StoreLocked
 from ganger.store.location import parse_location
 from ganger.store.log import ATTEMPT, NODE_EVENTS, PLACEMENT, EventLog
+from ganger.store.releases import FIRST_SCHEMA, SCHEMA_RELEASES
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import VERSION_TABLE, metadata
 from support.commands.forking import python
@@ -55,6 +56,11 @@ def test_event_indexes_have_a_where_clause_on_type(store: Store) -> None:
 
 def test_alembic_has_a_single_head_equal_to_the_revision_constant() -> None:
     assert ScriptDirectory.from_config(developer_config()).get_heads() == [REVISION]
+
+
+def test_each_migration_states_its_oldest_release() -> None:
+    scripts = ScriptDirectory.from_config(developer_config()).walk_revisions(FIRST_SCHEMA)
+    assert {script.revision for script in scripts} == set(SCHEMA_RELEASES)
 
 
 @pytest.mark.slow
