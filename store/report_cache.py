@@ -1,19 +1,18 @@
 """The cache of `ganger report`: blocks of jobs that are over, and a checkpoint at which folding goes on.
 
 A block is numbered by its hash, and counts only while the checkpoint lists it. So two processes can save the
-same block, and a prune can prepare the blocks of the shorter log while readers use the present blocks.
-Until the cut, the prune's checkpoint is a *draft*: a row among the blocks, whose number is minus the cut.
+same block.
 
 As with a snapshot, nothing is repaired. The checkpoint's `digest` covers all that must agree:
 
 - the log's hash at its position, so it was folded from this log and not from one that was replaced,
-- the position at which the log begins, so a pruned log gives the same rows with and without a cache,
+- the position at which the log begins, so it has no jobs that a prune has removed,
 - its body, with the list of its blocks.
 """
 
 import hashlib
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 from zlib import crc32
 
 import msgspec
@@ -28,7 +27,6 @@ from ganger.store.tables import report_checkpoints as checkpoints
 from ganger.store.tables import report_jobs as jobs
 
 _DELETED_AT_ONCE: Final = 200
-_DIGEST_BYTES: Final = 32
 
 
 class BlockLost(Exception):
@@ -39,6 +37,7 @@ class JobBlock(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The number of a block of jobs, and what tells a reader whether it needs the block."""
 
     number: int
+    first_us: int
     last_us: int
     longest_wait_us: int
 
@@ -50,6 +49,13 @@ class CachedReport(msgspec.Struct, frozen=True):
     chain_hash: bytes
     body: bytes
     blocks: Sequence[JobBlock]
+
+
+class CacheUpdate(NamedTuple):
+    """The row of a checkpoint, and those of its blocks that are not stored yet."""
+
+    checkpoint: Mapping[str, int | bytes]
+    blocks: Mapping[JobBlock, bytes]
 
 
 class ReportCache:
@@ -80,29 +86,6 @@ class ReportCache:
             return None
         return _unpack_report(body)
 
-    def drafted_cuts(self) -> list[int]:
-        """Return the positions after `begins` at which unfinished prunes were going to cut."""
-        with self.log.store.read_transaction() as connection:
-            query = select(jobs.c.number).where(
-                jobs.c.stream_id == _stream_id(connection, self.log), jobs.c.number < -self.begins
-            )
-            return [-number for number in connection.scalars(query)]
-
-    def begin_draft(self) -> None:
-        """Save an empty draft, which only says that a prune is going to cut at `begins`."""
-        with lock_stream_briefly(self.log) as connection:
-            _replace_block(connection, _stream_id(connection, self.log), -self.begins, b"")
-
-    def load_draft(self) -> CachedReport | None:
-        """Return the checkpoint of an unfinished prune up to `begins`; None if there is no valid one."""
-        draft = self._read_row(-self.begins) or b""
-        body = draft[_DIGEST_BYTES:]
-        if draft[:_DIGEST_BYTES] != self._digest(b"", body):
-            return None
-        report = _unpack_report(body)
-        last = self.log.get(report.position)
-        return report if last is not None and last.hash == report.chain_hash else None
-
     def read_block(self, block: JobBlock) -> bytes:
         """Return the body of a block, still packed. Raises BlockLost."""
         body = self._read_row(block.number)
@@ -111,47 +94,49 @@ class ReportCache:
         return body
 
     def save(self, report: CachedReport, new: Mapping[JobBlock, bytes]) -> None:
-        """Save `new` blocks, and the checkpoint unless the log begins later or has a later checkpoint.
-
-        If the log still begins earlier, the checkpoint is saved as a draft.
-        """
-        row = self.checkpoint_row(report)
+        """Save `new` blocks, and the checkpoint unless there is a later one; nothing after a prune."""
+        update = self.prepare_update(report, new)
         with lock_stream_briefly(self.log) as connection:
             stream_id = _stream_id(connection, self.log)
-            for block, body in new.items():
-                _replace_block(connection, stream_id, block.number, body, block.last_us)
-            begins = connection.scalar(
-                select(beginnings.c.position).where(beginnings.c.stream_id == stream_id)
-            )
-            is_overtaken = self._read_valid_body(connection, after=report.position) is not None
-            if (begins or 0) < self.begins:
-                body = bytes(row["body"])
-                _replace_block(connection, stream_id, -self.begins, self._digest(b"", body) + body)
-            elif (begins or 0) == self.begins and not is_overtaken:
-                replace_checkpoint(connection, stream_id, row)
+            if self._was_pruned(connection, stream_id):
+                return
+            if self._read_valid_body(connection, after=report.position) is None:
+                replace_checkpoint(connection, stream_id, update)
+            else:
+                _write_blocks(connection, stream_id, new)
 
-    def checkpoint_row(self, report: CachedReport) -> dict[str, int | bytes]:
+    def prepare_update(self, report: CachedReport, new: Mapping[JobBlock, bytes]) -> CacheUpdate:
         body = zstandard.compress(msgspec.msgpack.encode(report), ZSTD_LEVEL)
-        return {
+        row: dict[str, int | bytes] = {
             "position": report.position,
             "format": self._format,
             "jobs": len(report.blocks),
             "digest": self._digest(report.chain_hash, body),
             "body": body,
         }
+        return CacheUpdate(row, new)
 
     def delete_unused_blocks(self) -> None:
-        """Delete all drafts, and the blocks that the checkpoint does not list, in short transactions."""
+        """Delete all rows among the blocks that the checkpoint does not list, in short transactions."""
         with self.log.store.read_transaction() as connection:
             stream_id = _stream_id(connection, self.log)
             stored = set(connection.scalars(select(jobs.c.number).where(jobs.c.stream_id == stream_id)))
-        report = self.load()
-        if self.log.position_before_start() != self.begins:
-            return
-        unused = sorted(stored - {block.number for block in (report.blocks if report else ())})
+            unused = sorted(stored - self._listed_numbers(connection))
         for first in range(0, len(unused), _DELETED_AT_ONCE):
             with lock_stream_briefly(self.log) as connection:
-                _delete_blocks(connection, stream_id, unused[first : first + _DELETED_AT_ONCE])
+                if self._was_pruned(connection, stream_id):
+                    return
+                listed = self._listed_numbers(connection)  # a fold may have saved such a block again
+                page = unused[first : first + _DELETED_AT_ONCE]
+                _delete_blocks(connection, stream_id, [each for each in page if each not in listed])
+
+    def _listed_numbers(self, connection: Connection) -> set[int]:
+        body = self._read_valid_body(connection, after=0)
+        return set() if body is None else {block.number for block in _unpack_report(body).blocks}
+
+    def _was_pruned(self, connection: Connection, stream_id: int) -> bool:
+        begins = connection.scalar(select(beginnings.c.position).where(beginnings.c.stream_id == stream_id))
+        return (begins or 0) != self.begins
 
     def _read_row(self, number: int) -> bytes | None:
         query = (
@@ -180,20 +165,23 @@ class ReportCache:
         return hashlib.sha256(chain_hash + b"%d %d " % (self._format, self.begins) + body).digest()
 
 
-def pack_block(content: bytes, *, last_us: int, longest_wait_us: int) -> tuple[JobBlock, bytes]:
+def pack_block(
+    content: bytes, *, first_us: int, last_us: int, longest_wait_us: int
+) -> tuple[JobBlock, bytes]:
     body = zstandard.compress(content, ZSTD_LEVEL)
-    return JobBlock(_block_number(body), last_us, longest_wait_us), body
+    return JobBlock(_block_number(body), first_us, last_us, longest_wait_us), body
 
 
 def unpack_block(body: bytes) -> bytes:
     return zstandard.decompress(body)
 
 
-def replace_checkpoint(connection: Connection, stream_id: int, row: Mapping[str, int | bytes] | None) -> None:
-    """Replace the checkpoint by a `ReportCache.checkpoint_row`; None only deletes it."""
+def replace_checkpoint(connection: Connection, stream_id: int, update: CacheUpdate | None) -> None:
+    """Replace the checkpoint. None drops the whole cache, since no block counts without a checkpoint."""
     connection.execute(delete(checkpoints).where(checkpoints.c.stream_id == stream_id))
-    if row is not None:
-        connection.execute(insert(checkpoints).values(stream_id=stream_id, **row))
+    if update is not None:
+        _write_blocks(connection, stream_id, update.blocks)
+        connection.execute(insert(checkpoints).values(stream_id=stream_id, **update.checkpoint))
 
 
 def _unpack_report(body: bytes) -> CachedReport:
@@ -208,12 +196,11 @@ def _stream_id(connection: Connection, log: EventLog) -> int:
     return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
 
 
-def _replace_block(
-    connection: Connection, stream_id: int, number: int, body: bytes, last_us: int = 0
-) -> None:
-    _delete_blocks(connection, stream_id, [number])
-    values = {"number": number, "last_us": last_us, "checksum": crc32(body)}
-    connection.execute(insert(jobs).values(stream_id=stream_id, body=body, **values))
+def _write_blocks(connection: Connection, stream_id: int, blocks: Mapping[JobBlock, bytes]) -> None:
+    for block, body in blocks.items():
+        _delete_blocks(connection, stream_id, [block.number])
+        values = {"number": block.number, "last_us": block.last_us, "checksum": crc32(body)}
+        connection.execute(insert(jobs).values(stream_id=stream_id, body=body, **values))
 
 
 def _delete_blocks(connection: Connection, stream_id: int, numbers: Sequence[int]) -> None:

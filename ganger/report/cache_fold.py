@@ -63,6 +63,7 @@ class CacheFold:
     def __init__(self, cluster: Cluster, cache: ReportCache, saved: CachedReport | None = None) -> None:
         self.cache = cache
         self.may_save = not cache.log.store.read_only
+        self._saves_jobs = True
         self.unsaved: dict[JobBlock, bytes] = {}
         self._open_jobs: list[JobRow] | None = None
         if saved is None:
@@ -71,9 +72,8 @@ class CacheFold:
             self.tracker = JobTracker(cluster, cluster.state_at(cache.begins))
             self.results.sums.log_start = self.tracker.state.at
         else:
-            results, _, tracked = saved.body.partition(b"\n")
+            self.results, tracked = split_checkpoint(saved.body)
             self.blocks = list(saved.blocks)
-            self.results = msgspec.json.decode(results, type=FoldResults)
             self.tracker = JobTracker(cluster, cluster.state_at(saved.position), tracked)
 
     @classmethod
@@ -90,6 +90,16 @@ class CacheFold:
             return cls(cluster, cache, saved)
         return cls(cluster, cache)
 
+    def refill_snapshots_and_samples(
+        self, cluster: Cluster, stop: Callable[[], bool], progress: Callable[[int, int], None]
+    ) -> None:
+        """Fold the log again up to here, but keep the jobs, of which a pruned log knows less."""
+        again = CacheFold(cluster, self.cache)
+        again._saves_jobs = False
+        if again.advance(cluster, stop, progress, until=self.position):
+            self.results.sample_count = again.results.sample_count
+            self._save_checkpoint(cluster)
+
     @property
     def position(self) -> int:
         return self.tracker.state.position
@@ -99,28 +109,31 @@ class CacheFold:
         cluster: Cluster,
         stop: Callable[[], bool] = lambda: False,
         progress: Callable[[int, int], None] = lambda _done, _total: None,
+        *,
+        until: int | None = None,
     ) -> bool:
-        """Fold up to the log's present head; return False if `stop`, which follows each event, ended it.
+        """Fold up to `until` or the log's head; return False if `stop`, which follows each event, ended it.
 
         A failure to save becomes a note of the cluster. Raises CorruptLog, Expired and StoreError.
         """
         log, begins = self.cache.log, self.cache.begins
         head = log.head().position
+        end = head if until is None else until
         snapshots = sorted(snapshots_of(log).positions()) if self.may_save else []
         checkpoint_due = self.position + CHECKPOINT_EVENTS
-        while self.position < head:
+        while self.position < end:
             spacing = snapshot_spacing(self.tracker.state, age=head - self.position, is_thinned=begins > 0)
             snapshot_due = (self.position // spacing + 1) * spacing
-            self._fold_until(cluster, min(snapshot_due, checkpoint_due, head), stop)
-            is_stopped = self.position < head and stop()
+            self._fold_until(cluster, min(snapshot_due, checkpoint_due, end), stop)
+            is_stopped = self.position < end and stop()
             if self.may_save and self.position == snapshot_due:
                 near = bisect_right(snapshots, snapshot_due - spacing // 2)
                 if near == bisect_right(snapshots, snapshot_due + spacing // 2):
                     cluster.save_snapshot(self.tracker.state)
-            if is_stopped or self.position in (checkpoint_due, head):
+            if is_stopped or self.position in (checkpoint_due, end):
                 self._save_checkpoint(cluster)
                 checkpoint_due = self.position + CHECKPOINT_EVENTS
-            progress(self.position - begins, head - begins)
+            progress(self.position - begins, end - begins)
             if is_stopped:
                 return False
         return True
@@ -132,7 +145,7 @@ class CacheFold:
 
     def jobs_in(self, block: JobBlock) -> list[JobRow]:
         """Return the jobs of one of `blocks`. Raises BlockLost and StoreError."""
-        return _decode_jobs(unpack_block(self.unsaved.get(block) or self.cache.read_block(block)))
+        return unpack_jobs(self.unsaved.get(block) or self.cache.read_block(block))
 
     def checkpoint(self) -> CachedReport:
         """Return what `resume` needs to go on from here. Raises Expired and StoreError."""
@@ -140,7 +153,7 @@ class CacheFold:
         self.cache.log.head()  # raises if `last` is of another history than what was folded
         if last is None:
             raise Expired(f"there is no event at position {self.position}")
-        body = _encode(self.results) + b"\n" + self.tracker.serialize_checkpoint()
+        body = join_checkpoint(self.results, self.tracker.serialize_checkpoint())
         return CachedReport(self.position, last.hash, body, self.blocks)
 
     def _fold_until(self, cluster: Cluster, until: int, stop: Callable[[], bool]) -> None:
@@ -157,6 +170,8 @@ class CacheFold:
             results.sample_count += sum(each.position > self.cache.begins for each in samples)
             results.last_sample_position = samples[-1].position
         closed, capacity = self.tracker.pop_closed_rows()
+        if not self._saves_jobs:
+            return
         results.closed += closed
         results.capacity += capacity
         while len(results.closed) >= BLOCK_JOBS:
@@ -164,11 +179,7 @@ class CacheFold:
             del results.closed[:BLOCK_JOBS]
 
     def _add_block(self, jobs: list[JobRow]) -> None:
-        block, body = pack_block(
-            _encode(jobs),
-            last_us=max(map(latest_time_in_row, jobs)),
-            longest_wait_us=max(map(wait_of_finished_job, jobs)),
-        )
+        block, body = pack_jobs(jobs)
         sums = self.results.sums
         if not sums.log_start:  # a log that was never pruned starts with its first event
             sums.log_start = log_start_time(self.cache.log) or 0
@@ -177,7 +188,7 @@ class CacheFold:
         self.unsaved[block] = body
 
     def _save_checkpoint(self, cluster: Cluster) -> None:
-        if not self.may_save:
+        if not (self.may_save and self._saves_jobs):
             return
         try:
             self.cache.save(self.checkpoint(), self.unsaved)
@@ -190,6 +201,29 @@ class CacheFold:
         self.may_save = False
         if note not in cluster.notes:
             cluster.notes.append(note)
+
+
+def join_checkpoint(results: FoldResults, tracked: bytes) -> bytes:
+    return _encode(results) + b"\n" + tracked
+
+
+def split_checkpoint(body: bytes) -> tuple[FoldResults, bytes]:
+    """Return the results of a fold, and the checkpoint of its JobTracker."""
+    results, _, tracked = body.partition(b"\n")
+    return msgspec.json.decode(results, type=FoldResults), tracked
+
+
+def pack_jobs(jobs: list[JobRow]) -> tuple[JobBlock, bytes]:
+    return pack_block(
+        _encode(jobs),
+        first_us=min(map(earliest_time_in_row, jobs)),
+        last_us=max(map(latest_time_in_row, jobs)),
+        longest_wait_us=max(map(wait_of_finished_job, jobs)),
+    )
+
+
+def unpack_jobs(body: bytes) -> list[JobRow]:
+    return _decode_jobs(unpack_block(body))
 
 
 def report_cache_of(log: EventLog) -> ReportCache:
@@ -213,6 +247,10 @@ def events_until_stopped(stop: Callable[[], bool], events: Iterator[Event]) -> I
         yield event
         if stop():
             return
+
+
+def earliest_time_in_row(job: JobRow) -> int:
+    return min([job.created, *(each.begin for each in job.allocated)])
 
 
 def latest_time_in_row(job: JobRow) -> int:

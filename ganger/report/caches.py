@@ -47,7 +47,7 @@ def build_caches(
     CorruptLog, Expired and StoreError.
     """
     cluster = _open_without_state(store, name)
-    fold = _resume_if_complete(cluster, stop=lambda: False)
+    fold = _resume_and_mend(cluster, lambda: False, progress)
     fold.advance(cluster, progress=progress)
     if fold.may_save:
         fold.cache.delete_unused_blocks()
@@ -61,14 +61,22 @@ def _open_without_state(store: Store, name: str) -> Cluster:
     return Cluster(events, snapshots, clock=VirtualClock(0), samples=samples, is_lazy=True)
 
 
-def _resume_if_complete(cluster: Cluster, stop: Callable[[], bool]) -> CacheFold:
-    """Return the fold at its checkpoint, or at the log's start if a cache lacks something before that."""
-    if not snapshots_of(cluster.log).delete_invalid(stop):
-        fold = CacheFold.resume(cluster)
-        samples = cluster.past_totals.count_stored(fold.cache.begins + 1, fold.position)
-        if samples >= fold.results.sample_count and _has_snapshots(fold) and _has_blocks(fold, stop):
-            return fold
-    return CacheFold(cluster, report_cache_of(cluster.log))
+def _resume_and_mend(
+    cluster: Cluster,
+    stop: Callable[[], bool],
+    progress: Callable[[int, int], None] = lambda _done, _total: None,
+) -> CacheFold:
+    """Return the fold at a position up to which no cache lacks anything."""
+    had_invalid_snapshots = snapshots_of(cluster.log).delete_invalid(stop)
+    fold = CacheFold.resume(cluster)
+    if fold.position == fold.cache.begins:
+        return fold
+    if not _has_blocks(fold, stop):
+        return CacheFold(cluster, fold.cache)
+    samples = cluster.past_totals.count_stored(fold.cache.begins + 1, fold.position)
+    if had_invalid_snapshots or samples < fold.results.sample_count or not _has_snapshots(fold):
+        fold.refill_snapshots_and_samples(cluster, stop, progress)
+    return fold
 
 
 def _has_snapshots(fold: CacheFold) -> bool:
@@ -173,7 +181,7 @@ class _CacheFiller:
         if is_checked and cache.log.head().position - cache.position() < MAX_LAG_EVENTS:
             return None
         cluster = _open_without_state(self._store, name)
-        fold = CacheFold.resume(cluster) if is_checked else _resume_if_complete(cluster, pace)
+        fold = CacheFold.resume(cluster) if is_checked else _resume_and_mend(cluster, pace)
         fold.advance(cluster, lambda: pace() or not fold.may_save)
         if not fold.may_save:
             return cluster.notes[-1]

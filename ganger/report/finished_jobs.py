@@ -102,6 +102,25 @@ class RoundTimeSums(msgspec.Struct):
             self._add_changes(job.namespace, _changes_of(job))
         self.block_numbers.append(block.number)
 
+    def subtract_jobs(self, jobs: Iterable[JobRow]) -> None:
+        for job in jobs:
+            opposite = ((series, time, -amount) for series, time, amount in _changes_of(job))
+            self._add_changes(job.namespace, opposite)
+
+    def move_start(self, start: int, spanning: Iterable[JobRow]) -> None:
+        """Let the log begin later. First subtract all jobs with a time up to `start`, also the `spanning`."""
+        self.log_start = start
+        for job in spanning:
+            self._add_changes(job.namespace, _changes_of(job))
+        for namespace, by_time in list(self.changes.items()):
+            self.changes[namespace] = {time: amounts for time, amounts in by_time.items() if any(amounts)}
+            if not self.changes[namespace]:
+                del self.changes[namespace]
+
+    def is_too_coarse(self, length_us: int) -> bool:
+        """Return whether the chart of so short a log has points half a step apart, or closer."""
+        return self.step > _ROUND_STEPS[0] and length_us <= self.step // 2 * _MIN_ROUND_TIMES
+
     def has_time(self, time: int) -> bool:
         return time == self._round_up(time)
 

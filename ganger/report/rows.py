@@ -32,6 +32,9 @@ class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_def
     resource: str = ""
     claim: str = ""
 
+    def lasts_beyond(self, time: int) -> bool:
+        return self.end is None or self.end > time
+
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The report data of one run of a job. `id` distinguishes runs with the same name.

@@ -141,6 +141,13 @@ class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
                 self.waiting.append(GpuPeriod(since, at, self.wants))
             self.wants, self.wants_since = gpus, max(since, at)
 
+    def drop_periods(self, ended_by: int) -> None:
+        """Drop the periods that had ended by a time. The first allocation stays: it gives the job's model."""
+        first = min(self.allocated, key=lambda each: each.begin, default=None)
+        self.allocated = [each for each in self.allocated if each is first or each.lasts_beyond(ended_by)]
+        self.lost = [each for each in self.lost if each.lasts_beyond(ended_by)]
+        self.waiting = [each for each in self.waiting if each.lasts_beyond(ended_by)]
+
     def merge_from(self, other: "JobGpuHistory") -> None:
         self.preempted += other.preempted
         self.allocated += other.allocated

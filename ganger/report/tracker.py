@@ -42,7 +42,7 @@ from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.report.tracked_signs import TYPES_WITH_SIGNS, TrackedSigns
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 7
+FORMAT: Final = 8
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -55,6 +55,14 @@ class _Checkpoint(msgspec.Struct):
     closed: list[JobRow] = []
     begins: int = 0
     """The time from which the log has all events."""
+
+
+def drop_periods_from_checkpoint(saved: bytes, ended_by: int) -> bytes:
+    """Return a JobTracker's checkpoint without old GPU periods, which a service would collect for ever."""
+    kept = msgspec.json.decode(saved, type=_Checkpoint)
+    for job in kept.open.jobs.values():
+        job.accounts.drop_periods(ended_by)
+    return msgspec.json.encode(kept)
 
 
 class JobTracker:

@@ -6,7 +6,7 @@ transactions. The log is valid after each of them, so a sweep that was killed on
 one.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final, TypeVar
 
 from sqlalchemy import Column, Connection, bindparam, delete, exists, func, select, update
@@ -19,7 +19,7 @@ from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
-from ganger.store.report_cache import replace_checkpoint
+from ganger.store.report_cache import CacheUpdate, replace_checkpoint
 from ganger.store.tables import (
     beginnings,
     events,
@@ -47,11 +47,11 @@ def move_log_start(
     carried: Sequence[int],
     *,
     expected: int,
-    checkpoint: Mapping[str, int | bytes] | None = None,
+    report_cache: CacheUpdate | None = None,
 ) -> None:
     """Advance the log's start, retaining the older events at the sorted positions in `carried`.
 
-    `checkpoint` is that of the reports of the shorter log, and takes effect in the same transaction.
+    `report_cache` is that of the shorter log, and takes effect in the same transaction. None drops the cache.
     Raises StoreLocked, and changes nothing, if another process has moved the start away from `expected`.
     """
     start_hash, checksums = chained_hash(GENESIS, start.line), {}
@@ -68,7 +68,7 @@ def move_log_start(
             raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
         connection.execute(delete(beginnings).where(own))
         write_log_start(connection, stream_id, start, start_hash, checksums)
-        replace_checkpoint(connection, stream_id, checkpoint)
+        replace_checkpoint(connection, stream_id, report_cache)
 
 
 def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:

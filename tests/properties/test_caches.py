@@ -1,6 +1,7 @@
 """The writer keeps the caches current, and they change no answer, across prunes, restores and kills.
 
-The judge is a new process with a copy of the store that has no caches.
+The judge is a new process with a copy of the store that has no caches. Such a copy knows less about the jobs
+that span a cut, so `test_pruned_reports.py` judges their past.
 """
 
 import lzma
@@ -9,6 +10,7 @@ from itertools import count, groupby, product
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 from sqlalchemy import event, func, insert, select
 
 from ganger.domain.kube.times import SECOND
@@ -188,6 +190,23 @@ def copy_without_caches(store, path):
                 target.execute(insert(table), list(map(dict, rows)))
 
 
+def report_of(cluster, since):
+    """Return the GPU-hours of all jobs, and the report of those that were created after the cut."""
+    rows = build_projection(cluster, since)
+    younger = [job for job in rows.jobs if job.created > cluster.log.head_before_start().at]
+    allocated = build_report(rows, since=since).gpu_hours.allocated
+    return allocated, build_report(rows._replace(jobs=younger), since=since, by="job")
+
+
+def timeline_of(cluster):
+    """After a prune, leave out the waiting GPUs: they depend on whether a job had nodes before the cut."""
+    timeline = add_gpu_counts_to_timeline(cluster, build_timeline(cluster, points=12), is_asked=True)
+    if not cluster.log.position_before_start():
+        return timeline
+    moments = tuple(replace(each, gpus=replace(each.gpus, waiting=0)) for each in timeline.moments)
+    return replace(timeline, moments=moments)
+
+
 def answers(cluster, random):
     cluster.refresh()
     position = random.randint(cluster.log.position_before_start() + 1, cluster.position)
@@ -195,7 +214,7 @@ def answers(cluster, random):
     return {
         "state": encode_state(cluster.state),
         "past state": encode_state(cluster.state_at(position)),
-        "recent report": build_report(build_projection(cluster, since), since=since, by="job"),
-        "whole report": build_report(build_projection(cluster), by="job"),
-        "timeline": add_gpu_counts_to_timeline(cluster, build_timeline(cluster, points=12), is_asked=True),
+        "recent report": report_of(cluster, since),
+        "whole report": report_of(cluster, None),
+        "timeline": timeline_of(cluster),
     }

@@ -17,11 +17,12 @@ from msgspec.structs import replace
 from ganger.api.pages.timeline_chart import column_start_times
 from ganger.cli.observing import open_saved_or_running_cluster
 from ganger.cli.settings import ObservedCluster
+from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.history.timeline import DAY, build_timeline, sample_cluster_at_times, window_from_log_start_to_now
-from ganger.replay.exporting.retention import prune, resume_or_begin_prune
+from ganger.replay.exporting.retention import prune
 from ganger.report import cache_fold, caches, projection
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.finished_jobs import Series, jobs_with_longest_waits
@@ -30,7 +31,7 @@ from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
-from ganger.store.errors import StoreError
+from ganger.store.errors import StoreError, StoreFull
 from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost, CachedReport, ReportCache
 from ganger.worker.clocks import VirtualClock
@@ -84,6 +85,17 @@ def assert_equals_full_fold(cluster):
     return found
 
 
+def assert_reports_as_unpruned(cluster, batches):
+    """Compare the time after the cut with a new log of these batches."""
+    twin = EventLog(cluster.log.store, f"{cluster.log.stream}-{len(batches)}")
+    twin.append_all(batches)
+    found = build_projection(cluster)
+    expected = assert_equals_full_fold(open_cluster(twin))._replace(notes=found.notes)
+    report_after_cut = partial(build_report, since=found.begin, by="job")
+    assert report_after_cut(found) == report_after_cut(expected)
+    return found
+
+
 def load_cache(log):
     """Return the checkpoint if it is valid, with all its blocks."""
     cache = report_cache_of(log)
@@ -125,7 +137,7 @@ def test_cached_projection_equals_full_fold_after_appends_and_prunes(new_log, ba
         cluster, done = open_cluster(log), cut
         if data.draw(st.booleans()):
             prune(cluster, data.draw(st.integers(0, cluster.position)))
-        whole = assert_equals_full_fold(cluster)
+        whole = assert_reports_as_unpruned(cluster, batches[:cut])
         assert load_cache(log).position == cluster.position
         since = data.draw(st.sampled_from(batches[:cut])).at
         part = build_projection(cluster, since)._replace(notes=whole.notes)
@@ -199,82 +211,81 @@ def test_read_only_process_folds_each_event_once(sqlite_path, sqlite_store, batc
 
 
 @pytest.mark.slow
-def test_a_prune_leaves_nothing_to_fold(store, batches, folded_positions):
+def test_a_prune_folds_nothing_and_leaves_nothing_to_fold(store, batches, folded_positions):
     log = filled_log(store, batches)
     caches.build_caches(store, "default")
-    assert prune(open_cluster(log), 200, stop=lambda: True).removed == 0
-    assert load_cache(log).position == log.head().position
+    folded_positions.clear()
     assert prune(open_cluster(log), 200).removed
-    folded_positions.clear()
-    assert_equals_full_fold(open_cluster(log))
-    assert folded_positions == []
-
-
-def log_with_interrupted_prune(store, batches):
-    """Return a log, and the position at which its prune was going to cut."""
-    log = filled_log(store, batches)
     caches.build_caches(store, "default")
-    prune(open_cluster(log), 200, stop=lambda: True)
-    return log, prune(open_cluster(log), 200, dry_run=True).base.position
+    build_projection(open_cluster(log))
+    assert folded_positions == []
+    assert_reports_as_unpruned(open_cluster(log), batches)
 
 
 @pytest.mark.slow
-def test_a_restarted_prune_folds_no_event_twice(store, batches, folded_positions):
-    log, cut = log_with_interrupted_prune(store, batches)
-    folded_positions.clear()
-    for stop in (lambda: len(folded_positions) >= 150, lambda: False):
-        assert log.position_before_start() == 0
-        resume_or_begin_prune(open_cluster(log), log.get(300).at, max_delay_us=DAY, stop=stop)
-        assert_equals_full_fold(open_cluster(log))
-    assert log.position_before_start() == cut
-    assert folded_positions == list(range(cut + 2, log.head().position + 1))
-    assert execute_sql(store, "DELETE FROM report_jobs WHERE number < 0") == 0
-
-
-@pytest.mark.slow
-def test_a_prune_is_not_resumed_if_the_retention_has_grown(sqlite_store, batches):
-    log, _ = log_with_interrupted_prune(sqlite_store, batches)
-    time = log.get(100).at
-    resume_or_begin_prune(open_cluster(log), time, max_delay_us=DAY, stop=lambda: False)
-    assert log.head_before_start().at == time
-
-
-@pytest.mark.slow
-def test_a_prune_ignores_a_damaged_draft(sqlite_store, batches):
-    log, cut = log_with_interrupted_prune(sqlite_store, batches)
-    assert execute_sql(sqlite_store, "UPDATE report_jobs SET body = substr(body, 1, 99) WHERE number < 0")
-    assert prune(open_cluster(log), cut).removed
-    assert load_cache(log).position == log.head().position
-    assert_equals_full_fold(open_cluster(log))
-
-
-@pytest.mark.slow
-def test_an_overdue_prune_waits_for_no_fold(sqlite_store, batches, caplog):
-    log, _ = log_with_interrupted_prune(sqlite_store, batches)
-    time = log.get(300).at
-    resume_or_begin_prune(open_cluster(log), time, max_delay_us=1, stop=lambda: True)
-    assert log.head_before_start().at == time
-    assert "is overdue" in caplog.text
-    assert_equals_full_fold(open_cluster(log))
+def test_a_restarted_prune_folds_each_event_up_to_the_cut_once(sqlite_store, batches, folded_positions):
+    log = filled_log(sqlite_store, batches)
+    assert prune(open_cluster(log), 200, stop=lambda: len(folded_positions) >= 150).removed == 0
+    assert log.position_before_start() == 0
+    cut = prune(open_cluster(log), 200).base.position
+    assert folded_positions == list(range(1, cut + 2))
+    assert_reports_as_unpruned(open_cluster(log), batches)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("owner", "method", "error"),
+    "damage",
     [
-        (ReportCache, "begin_draft", StoreError("the disk is full")),
-        (ReportCache, "save", StoreError("the disk is full")),
-        (JobTracker, "_build_row", KeyError("a bug")),
+        pytest.param("UPDATE report_checkpoints SET format = format - 1", id="older format"),
+        pytest.param("INSERT INTO report_jobs VALUES (1, -200, 0, 0, x'')", id="draft of 0.5.0"),
+        "DELETE FROM report_jobs",
     ],
 )
-def test_a_failing_cache_prevents_no_prune(sqlite_store, batches, caplog, owner, method, error):
+def test_a_prune_replaces_what_it_cannot_use(sqlite_store, batches, damage):
     log = filled_log(sqlite_store, batches)
     caches.build_caches(sqlite_store, "default")
-    cluster = open_cluster(log)
-    with patch.object(owner, method, side_effect=error):
+    assert execute_sql(sqlite_store, damage)
+    prune(open_cluster(log), 200)
+    assert execute_sql(sqlite_store, "UPDATE report_jobs SET body = body") == len(load_cache(log).blocks)
+    assert_reports_as_unpruned(open_cluster(log), batches)
+
+
+@pytest.mark.slow
+def test_a_prune_keeps_what_its_fold_could_not_save(sqlite_store, batches):
+    cluster = open_cluster(filled_log(sqlite_store, batches))
+    with patch.object(ReportCache, "save", side_effect=StoreError("it is locked")):
+        assert prune(cluster, 300).removed
+    assert load_cache(cluster.log) is not None
+    assert_reports_as_unpruned(cluster, batches)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("function", "error"),
+    [
+        ("ganger.store.report_cache._write_blocks", StoreFull("the disk is full")),
+        ("ganger.report.tracker.JobTracker.fold_events", CorruptLog("a wrong hash")),
+        ("ganger.report.tracker.JobTracker.fold_events", KeyError("a bug")),
+    ],
+)
+def test_a_failing_cache_prevents_no_prune(sqlite_store, batches, caplog, function, error):
+    cluster = open_cluster(filled_log(sqlite_store, batches))
+    with patch(function, side_effect=error):
         assert prune(cluster, 200).removed
-    assert str(error) in "".join([caplog.text, *cluster.notes])
+    assert str(error) in caplog.text
     assert_equals_full_fold(cluster)
+
+
+@pytest.mark.slow
+def test_mending_other_caches_keeps_the_past_of_pruned_jobs(sqlite_store, batches, monkeypatch):
+    monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 140)
+    log = filled_log(sqlite_store, batches)
+    caches.build_caches(sqlite_store, "default")
+    prune(open_cluster(log), 200)
+    damaged = execute_sql(sqlite_store, "UPDATE snapshots SET body = digest")
+    caches.build_caches(sqlite_store, "default")
+    assert execute_sql(sqlite_store, "DELETE FROM snapshots WHERE body != digest") == damaged > 0
+    assert_reports_as_unpruned(open_cluster(log), batches)
 
 
 @pytest.mark.slow
@@ -344,12 +355,12 @@ def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("days", [5, 90, 900])
-def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days):
+@pytest.mark.parametrize(("days", "cut"), [(5, 100), (90, 100), (900, 100), (200, 290)])
+def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days, cut):
     gap = days * DAY // len(batches)
     slower = [EventBatch(drafts=each.drafts, at=each.at + index * gap) for index, each in enumerate(batches)]
     log = filled_log(sqlite_store, slower)
-    for change in (list, partial(prune, open_cluster(log), 100)):
+    for change in (list, partial(prune, open_cluster(log), cut)):
         change()
         jobs = build_projection(open_cluster(log)).jobs
         assert load_cache(log).blocks
@@ -424,7 +435,7 @@ def test_concurrent_report_or_prune_leaves_projection_and_cache_correct(store, b
         return save(cache, report, *rest)
 
     monkeypatch.setattr(ReportCache, "save", overtaken)
-    assert build_projection(open_cluster(log)) == assert_equals_full_fold(open_cluster(log))
+    assert build_projection(open_cluster(log)) == assert_reports_as_unpruned(open_cluster(log), batches)
     assert load_cache(log).position == log.head().position
 
 

@@ -6,20 +6,22 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from ganger.domain.errors import GangerError
+from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (
     batch_boundary_before,
     build_window_start,
     older_event_positions_needed,
 )
-from ganger.report.cache_fold import FORMAT, CacheFold, report_cache_of
+from ganger.report.cache_fold import report_cache_of
+from ganger.report.cache_pruning import cache_after_cut
 from ganger.report.caches import make_pacer
 from ganger.store.chain import LogHead
 from ganger.store.damage import remember_damage, require_no_damage_mark
-from ganger.store.errors import StoreError
-from ganger.store.report_cache import ReportCache
+from ganger.store.errors import StoreFull
+from ganger.store.report_cache import CacheUpdate
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
 from ganger.worker.clocks import now_ignoring_forward_jumps
@@ -28,10 +30,9 @@ from ganger.worker.cluster import Cluster
 PRUNES_PER_RETENTION: Final = 30
 """A log that retains 30 days is pruned once a day. Each time reads the history of every Pod."""
 
-MAX_PRUNES_BEHIND: Final = 3
-"""If an unfinished prune is late by more than so many intervals, the log is cut without waiting for it."""
-
 RETRY_S: Final = 300.0
+
+_CACHE_DROPPED: Final = "the prune of cluster %s goes on without the cache of reports: %s"
 
 logger = logging.getLogger("ganger.caches")
 
@@ -49,7 +50,6 @@ def prune(
     until: int,
     *,
     dry_run: bool = False,
-    keeps_report_cache: bool = True,
     progress: Progress | None = None,
     stop: Callable[[], bool] = lambda: False,
     fold_progress: Callable[[int, int], None] = lambda _done, _total: None,
@@ -59,9 +59,8 @@ def prune(
     Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
     these events are damaged: the new beginning would hide that.
 
-    A job that began before the cut has another row in the reports of the shorter log. So if reports have a
-    cache, the remaining events are folded before the cut. Nothing is cut if `stop` ends that fold, and the
-    next prune up to the same position resumes it. Without `keeps_report_cache`, that cache is dropped.
+    The cache of reports keeps the past of the jobs that span the cut. If it is behind the cut, it is filled
+    up to there first. Nothing is cut if `stop` ends that fold, and the next prune resumes it.
     """
     log = cluster.log
     require_no_damage_mark(log)
@@ -73,6 +72,7 @@ def prune(
     stored = count_events_up_to(log, position)
     if not dry_run:
         delete_pruned_rows(log)  # what an earlier run has left must not be carried
+        report_cache_of(log).delete_unused_blocks()
     if position == base.position:
         left = count_events_up_to(log, position)
         return PruneResult(base, stored - left, left)
@@ -81,63 +81,33 @@ def prune(
     state = cluster.state_at(position)
     carried = older_event_positions_needed(log, state)
     if not dry_run:
-        cache = ReportCache(log, begins=position, format=FORMAT)
-        checkpoint = None
-        if keeps_report_cache and report_cache_of(log).position() > base.position:
-            checkpoint = _fold_remaining_events(cluster, cache, stop, fold_progress)
-            if checkpoint is None and stop():
-                return PruneResult(base, 0, count_events_up_to(log, base.position))
+        cache = _report_cache_or_none(cluster, state, stop, fold_progress)
+        if cache is None and stop():
+            return PruneResult(base, 0, count_events_up_to(log, base.position))
         start = build_window_start(state, head.hash)
-        move_log_start(log, start, carried, expected=base.position, checkpoint=checkpoint)
+        try:
+            move_log_start(log, start, carried, expected=base.position, report_cache=cache)
+        except StoreFull as error:
+            logger.warning(_CACHE_DROPPED, log.stream, error)
+            move_log_start(log, start, carried, expected=base.position)
         delete_pruned_rows(log, progress)
-        cache.delete_unused_blocks()
+        report_cache_of(log).delete_unused_blocks()
     return PruneResult(head, stored - len(carried), len(carried))
 
 
-def _fold_remaining_events(
-    cluster: Cluster, cache: ReportCache, stop: Callable[[], bool], progress: Callable[[int, int], None]
-) -> dict[str, int | bytes] | None:
-    """Return the checkpoint of the shorter log; None if the fold was stopped, failed or was not saved.
-
-    Neither a full disk nor a bug in reports must prevent a prune.
-    """
-    draft = cache.load_draft()
-    if draft is None:
-        try:
-            cache.begin_draft()
-        except StoreError as error:
-            cluster.notes.append(f"the cache of reports was not saved: {error}")
-            return None
+def _report_cache_or_none(
+    cluster: Cluster, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
+) -> CacheUpdate | None:
+    """Return the cache of the shorter log. Neither damage nor a bug in reports must prevent a prune."""
     try:
-        fold = CacheFold(cluster, cache, draft)
-        for _ in range(2):  # the second run folds what was appended during the first
-            is_complete = fold.advance(cluster, lambda: stop() or not fold.may_save, progress)
-            if not (is_complete and fold.may_save):
-                return None
-        return cache.checkpoint_row(fold.checkpoint())
+        return cache_after_cut(cluster, cut, stop, progress)
+    except CorruptLog as error:
+        logger.warning(_CACHE_DROPPED, cluster.log.stream, error)
     except GangerError:
         raise
     except Exception:
         logger.exception("internal error in the caches of cluster %s", cluster.log.stream)
-        return None
-
-
-def resume_or_begin_prune(
-    cluster: Cluster, cut: int, *, max_delay_us: int, stop: Callable[[], bool]
-) -> PruneResult:
-    """Finish an interrupted prune, or else prune up to the time `cut`.
-
-    An interrupted prune that would leave events from more than `max_delay_us` before `cut` is given up, with
-    the cache of reports. So a fold that never ends cannot fill the disk.
-    """
-    log = cluster.log
-    wanted = log.position_at(cut)
-    drafted = [each for each in report_cache_of(log).drafted_cuts() if each <= wanted]
-    until = max(drafted, default=wanted)
-    if until < log.position_at(cut - max_delay_us):
-        logger.warning("the prune of cluster %s is overdue, so it drops the cache of reports", log.stream)
-        return prune(cluster, wanted, keeps_report_cache=False)
-    return prune(cluster, until, stop=stop)
+    return None
 
 
 @contextmanager
@@ -162,17 +132,16 @@ def _run_prune_loop(
     cluster: Cluster, retention_us: int, notify: Callable[[str], None], stop: threading.Event
 ) -> None:
     every_s = max(1.0, retention_us / SECOND / PRUNES_PER_RETENTION)
-    max_delay_us = int(MAX_PRUNES_BEHIND * every_s * SECOND)
     pause_s = 0.0
     while not stop.wait(pause_s):
         try:
             cut = now_ignoring_forward_jumps(cluster.clock) - retention_us
-            # After a restart, the last prune may be recent. Each prune folds the whole log.
+            # After a restart, the last prune may be recent.
             pause_s = every_s - (cut - cluster.log.head_before_start().at) / SECOND
             if pause_s > 1:
                 pause_s = min(pause_s, every_s)
                 continue
-            pruned = resume_or_begin_prune(cluster, cut, max_delay_us=max_delay_us, stop=make_pacer(stop))
+            pruned = prune(cluster, cluster.log.position_at(cut), stop=make_pacer(stop))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
             notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")

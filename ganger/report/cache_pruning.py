@@ -1,0 +1,120 @@
+"""Makes the cache of reports of a pruned log from that of the longer log (decision 67).
+
+The checkpoint stays at its position, and loses what no window after the cut needs. Only the blocks with a job
+from before the cut are read.
+"""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from ganger.domain.state.state import State
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
+from ganger.report.cache_fold import (
+    FORMAT,
+    CacheFold,
+    earliest_time_in_row,
+    join_checkpoint,
+    latest_time_in_row,
+    pack_jobs,
+    report_cache_of,
+    split_checkpoint,
+    unpack_jobs,
+)
+from ganger.report.finished_jobs import ReadBlock, RoundTimeSums
+from ganger.report.rows import CapacityStep, JobRow, capacity_steps_with_periods
+from ganger.report.tracker import drop_periods_from_checkpoint
+from ganger.store.report_cache import BlockLost, CachedReport, CacheUpdate, JobBlock, ReportCache
+from ganger.worker.cluster import Cluster
+
+
+def cache_after_cut(
+    cluster: Cluster, cut: State, stop: Callable[[], bool], progress: Callable[[int, int], None]
+) -> CacheUpdate | None:
+    """Return the cache of the log that begins at `cut`. Raises CorruptLog, Expired and StoreError.
+
+    A cache that is behind, missing or damaged is first filled up to the cut. Returns None if `stop` ends that
+    fold. What the fold cannot save is a part of the result.
+    """
+    cache = report_cache_of(cluster.log)
+
+    def catch_up_and_trim(saved: CachedReport | None) -> CacheUpdate | None:
+        first_kept = cut.position + 1  # a checkpoint is valid only while its event is stored
+        if saved is not None and saved.position >= first_kept:
+            return _trim(cluster, cache, saved, {}, cut)
+        fold = CacheFold(cluster, cache, saved)
+        if not fold.advance(cluster, stop, progress, until=first_kept):
+            return None
+        return _trim(cluster, cache, fold.checkpoint(), fold.unsaved, cut)
+
+    with suppress(BlockLost):
+        return catch_up_and_trim(cache.load())
+    return catch_up_and_trim(None)
+
+
+def _trim(
+    cluster: Cluster, cache: ReportCache, saved: CachedReport, unsaved: dict[JobBlock, bytes], cut: State
+) -> CacheUpdate:
+    def read(block: JobBlock) -> list[JobRow]:
+        return unpack_jobs(unsaved.get(block) or cache.read_block(block))
+
+    results, tracked = split_checkpoint(saved.body)
+    results.sample_count -= cluster.past_totals.count_stored(cache.begins + 1, cut.position)
+    blocks = saved.blocks
+    # A list of objects has one moment, and its report is about the time before that.
+    if cut.observed is None or cut.observed.source not in SNAPSHOT_SOURCES:
+        blocks, filtered = _trim_blocks(blocks, read, results.sums, cut.at)
+        unsaved.update(filtered)
+        results.closed = _jobs_from(cut.at, results.closed)
+        results.capacity = _capacity_from(cut.at, results.capacity)
+        tracked = drop_periods_from_checkpoint(tracked, cut.at)
+    end = cache.log.head().at
+    if results.sums.is_too_coarse(end - cut.at):
+        results.sums = RoundTimeSums(log_start=cut.at)
+        for block in blocks:
+            results.sums.add_block(block, read(block), over_by=end)
+    trimmed = replace(saved, body=join_checkpoint(results, tracked), blocks=blocks)
+    new = {block: unsaved[block] for block in blocks if block in unsaved}
+    return ReportCache(cache.log, begins=cut.position, format=FORMAT).prepare_update(trimmed, new)
+
+
+def _trim_blocks(
+    blocks: Sequence[JobBlock], read: ReadBlock, sums: RoundTimeSums, start: int
+) -> tuple[list[JobBlock], dict[JobBlock, bytes]]:
+    """Return the blocks that stay, and the bodies of those that have lost jobs. Updates the sums."""
+    staying = {block.number: block for block in blocks}  # by the number that a block had before
+    new: dict[JobBlock, bytes] = {}
+    spanning: list[JobRow] = []
+    for block in blocks:
+        if block.first_us > start:
+            continue
+        jobs = read(block)
+        if block.number in sums.block_numbers:
+            older = [job for job in jobs if earliest_time_in_row(job) <= start]
+            sums.subtract_jobs(older)
+            spanning += _jobs_from(start, older)
+        left = _jobs_from(start, jobs)
+        if not left:
+            del staying[block.number]
+        elif len(left) < len(jobs):
+            smaller, body = pack_jobs(left)
+            staying[block.number] = smaller
+            new[smaller] = body
+    sums.move_start(start, spanning)
+    sums.block_numbers = [staying[each].number for each in sums.block_numbers if each in staying]
+    return list(staying.values()), new
+
+
+def _jobs_from(start: int, jobs: Sequence[JobRow]) -> list[JobRow]:
+    return [job for job in jobs if job.created >= start or latest_time_in_row(job) > start]
+
+
+def _capacity_from(start: int, steps: Sequence[CapacityStep]) -> list[CapacityStep]:
+    """Return the steps after `start`, and the step of each node that had GPUs then."""
+    newest_first = [
+        step
+        for step, period in capacity_steps_with_periods(steps)
+        if step.at > start or (step.gpus and period.lasts_beyond(start))
+    ]
+    return newest_first[::-1]
