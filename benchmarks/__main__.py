@@ -20,6 +20,7 @@ MODULES = {
     "blame": ("P153", "P154"),
     "rejections": ("P150", "P151", "P152"),
     "old_log": ("P180",),
+    "prune": ("P194", "P195"),
     "preemption": ("P22",),
     "topology": ("P15", "P23", "P26"),
     "kube": ("P20", "P21", "P24"),

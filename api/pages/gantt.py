@@ -134,16 +134,15 @@ def longest_waits_template_values(
 def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
     """Build a bar chart of the jobs that waited longest; None if no job waited."""
     rows, ends = [], []
-    for job in nlargest(
-        _LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.lifecycle.wait_durations(logged.end))
-    ):
-        if wait := sum(job.lifecycle.wait_durations(logged.end)):
+    for job in nlargest(_LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.known_wait(logged.end))):
+        if wait := sum(job.known_wait(logged.end)):
             periods = [BarPeriod("waits", job.created, job.ended if job.started is None else job.started)]
-            if job.started is not None:
-                stopped = next((each for each in job.preempted if each > job.started), job.ended)
-                periods.append(BarPeriod("runs", job.started, stopped))
+            if (started := job.known_start) is not None:
+                stopped = next((each for each in job.preempted if each > started), job.ended)
+                periods.append(BarPeriod("runs", started, stopped))
             gpus = to_card_count(job.gpus)
-            note = f"{format_gpus(gpus)} {gpu_noun(gpus)}, {format_seconds(wait / SECOND)}"
+            at_least = "at least " if job.missing_past else ""
+            note = f"{format_gpus(gpus)} {gpu_noun(gpus)}, {at_least}{format_seconds(wait / SECOND)}"
             rows.append(
                 BarRow(f"{job.namespace}/{job.name}", _link_to_mid_wait(job, logged, links), note, periods)
             )
@@ -161,10 +160,7 @@ def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
     seconds, and the recorder sees each change a little late.
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
-    edges = (
-        max(each, logged.begin)
-        for each in accumulate((job.created, *job.lifecycle.wait_durations(logged.end)))
-    )
+    edges = (max(each, logged.begin) for each in accumulate((job.created, *job.known_wait(logged.end))))
     length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
     if not length:  # a saved cluster has one moment
         return links.of(subject) if job.started is None and job.ended is None else ""

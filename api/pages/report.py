@@ -31,7 +31,7 @@ from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report
 from ganger.report.rows import Projection
-from ganger.report.summary import format_hours, format_percent, summary_sentences
+from ganger.report.summary import format_hours, format_percent, mark_lower_bound, summary_sentences
 from ganger.report.totals import (
     BY_LABEL,
     GROUPINGS,
@@ -54,6 +54,9 @@ ROWS_PER_PAGE: Final = 20
 _WAIT_PARTS: Final = ("queue", "scheduling", "startup")
 
 _AGGREGATE_COLUMNS: Final = ("jobs", "median", "p95", "max")
+
+_EXACT_COLUMNS: Final = ("gpuHours", "allocatable", "jobs")
+"""They do not depend on the past of a job."""
 
 
 class _Query(BaseModel):
@@ -163,8 +166,8 @@ def _headline_report_figures(totals: Report) -> Iterator[KeyFigure]:
         )
     if totals.total.jobs:
         yield KeyFigure(f"{totals.total.jobs:,}", "job created" if totals.total.jobs == 1 else "jobs created")
-        yield KeyFigure(format_seconds(waits.median), "is the median wait")
-        yield KeyFigure(format_seconds(waits.p95), "is the p95 wait")
+        yield KeyFigure(mark_lower_bound(format_seconds(waits.median), totals.total), "is the median wait")
+        yield KeyFigure(mark_lower_bound(format_seconds(waits.p95), totals.total), "is the p95 wait")
 
 
 # The chart of a report: allocated GPUs by namespace, and above them the GPUs that jobs waited for.
@@ -360,9 +363,8 @@ def _table_rows(
             link = page.link_with_parameters({"namespace": name, "by": "job"})
         elif by == "size":
             name += " GPU" if name == "1" else " GPUs"
-        yield _ReportTableRow(
-            name, link, _format_cells(group, columns), format_seconds(group.wait_seconds.mean), parts
-        )
+        mean_wait = mark_lower_bound(format_seconds(group.wait_seconds.mean), group)
+        yield _ReportTableRow(name, link, _format_cells(group, columns), mean_wait, parts)
 
 
 def _group_name(group: ReportGroup) -> str:
@@ -371,7 +373,8 @@ def _group_name(group: ReportGroup) -> str:
 
 def _format_cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
     """Format a row's cells. Wait times are `-` if the row has only jobs created before the period."""
-    return [
-        each.text(each.value(group)) if group.jobs or each.text is not format_seconds else "-"
-        for each in columns.values()
-    ]
+    cells = []
+    for name, column in columns.items():
+        text = column.text(column.value(group)) if group.jobs or column.text is not format_seconds else "-"
+        cells.append(text if name in _EXACT_COLUMNS else mark_lower_bound(text, group))
+    return cells

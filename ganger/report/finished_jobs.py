@@ -24,7 +24,7 @@ _MIN_ROUND_TIMES: Final = 160
 
 
 def wait_of_finished_job(job: JobRow) -> int:
-    return sum(job.lifecycle.wait_durations(LATEST))
+    return sum(job.known_wait(LATEST))
 
 
 def jobs_with_longest_waits(

@@ -163,6 +163,7 @@ class JobIndex:
             new.stops.signs += old.stops.signs
             new.stops.deleted += old.stops.deleted
             old.stops.deleted = []
+            new.missing_past = new.missing_past or old.missing_past
             new.is_service |= old.is_service
             new.is_old_service |= old.is_old_service
             self._kept.unsettled.pop(old.id)

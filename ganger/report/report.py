@@ -70,7 +70,7 @@ def build_report(
     group_of = _GROUP_OF[by] if key is None else lambda job: job.labels.get(key) or _NONE
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     sums: defaultdict[str, _JobGroupTotals] = defaultdict(_JobGroupTotals)
-    before_start = lost = older = 0
+    before_start = before_unknown_start = lost = older = without_past = 0
     unknown = set[str]()
     for job in shown:
         used = _gpu_time_in_window(job.allocated, begin, end)
@@ -85,7 +85,11 @@ def build_report(
             if part := _gpu_time_in_window((period,), begin, end):
                 sums[period.model or _UNKNOWN_MODEL].used += part
         works = min(each for each in (end, job.started, job.serves) if each is not None)
-        before_start += _gpu_time_in_window(job.allocated, begin, works)
+        if job.may_have_run_earlier:
+            before_unknown_start += _gpu_time_in_window(job.allocated, begin, works)
+        else:
+            before_start += _gpu_time_in_window(job.allocated, begin, works)
+        without_past += job.missing_past is not None
         lost += _gpu_time_in_window(job.lost, begin, end)
         unknown.update(job.unknown)
     by_health, by_model = Counter[NodeHealth](), Counter[str]()
@@ -102,6 +106,11 @@ def build_report(
     hours = GpuHours(*map(_to_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
     notes = [*_window_coverage_notes(projection, since, until, older), *projection.notes]
     notes += _inexact_gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
+    if without_past and (by == "job" or total.without_past or before_unknown_start):
+        notes.append(
+            f"The past of {count_noun(without_past, 'job')} before {rfc3339(projection.begin)} is missing, "
+            'so a first start can be unknown, and some figures are only "at least" (>=).'
+        )
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
@@ -116,6 +125,7 @@ def build_report(
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
         stops_at_least=projection.is_snapshot,
+        allocated_before_start_at_least=before_unknown_start > 0,
     )
 
 
@@ -132,6 +142,7 @@ class _JobGroupTotals:
         "stops",
         "used",
         "waits",
+        "without_past",
     )
 
     def __init__(self) -> None:
@@ -139,6 +150,7 @@ class _JobGroupTotals:
         self.waits: list[int] = []
         self.stops: list[tuple[StopCause, int]] = []
         self.after_stops = 0
+        self.without_past = 0
 
     @classmethod
     def total_of(cls, groups: Collection["_JobGroupTotals"]) -> "_JobGroupTotals":
@@ -148,12 +160,13 @@ class _JobGroupTotals:
         return total
 
     def add_job(self, job: JobRow, now: int) -> None:
-        queue, scheduling, startup = job.lifecycle.wait_durations(now)
+        queue, scheduling, startup = job.known_wait(now)
         self.queue += queue
         self.scheduling += scheduling
         self.startup += startup
         self.waits.append(queue + scheduling + startup)
-        self.not_started += job.started is None
+        self.not_started += job.started is None and not job.may_have_run_earlier
+        self.without_past += job.missing_past is not None
         self.preemptions += len(job.preempted)
         self.stops += job.stops
         for begin, end in job.waits_after_stops:
@@ -168,6 +181,8 @@ class _JobGroupTotals:
         group = ReportGroup(
             name, len(waits), self.not_started, self.preemptions, _to_gpu_hours(self.used), seconds, parts
         )
+        if self.without_past:
+            group = replace(group, at_least=True)
         if not self.stops:
             return group
         by_cause = Counter[str]()
@@ -219,11 +234,12 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
         queue=job.queue or None,
         gpus=ceil_to_cards(job.gpus),
         created=rfc3339(job.created),
-        started=None if job.started is None else rfc3339(job.started),
+        started=None if job.known_start is None else rfc3339(job.known_start),
         ended=None if job.ended is None else rfc3339(job.ended),
         exact_gpus=to_card_count(job.gpus),
         model=job.first_gpu_model or None,
         stage=job.stage.name.lower(),
+        at_least=job.missing_past is not None,
     )
 
 

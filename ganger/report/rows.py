@@ -13,7 +13,7 @@ import msgspec
 
 from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.domain.job_life import JobLifecycle, JobState
+from ganger.domain.job_life import JobLifecycle, JobState, WaitDurations
 from ganger.domain.kube.taints import Taint
 
 
@@ -34,6 +34,16 @@ class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_def
 
     def lasts_beyond(self, time: int) -> bool:
         return self.end is None or self.end > time
+
+
+class MissingPast(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A job is known only from its objects at the time `until`, where a log was cut, and from later events.
+
+    If it `may_have_run` with other Pods, the times in its row can be those of a later start.
+    """
+
+    until: int
+    may_have_run: bool
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -76,6 +86,26 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The number of its stops for each cause."""
     waits_after_stops: tuple[tuple[int, int | None], ...] = ()
     """The beginning and the end of each wait that followed a stop. All are after its first start."""
+    missing_past: MissingPast | None = None
+
+    @property
+    def may_have_run_earlier(self) -> bool:
+        return self.missing_past is not None and self.missing_past.may_have_run
+
+    @property
+    def known_start(self) -> int | None:
+        """Return the time of the first start; None if there was no start, or if it may have been cut off."""
+        if self.missing_past is None or self.started is None:
+            return self.started
+        if self.missing_past.may_have_run or self.started <= self.missing_past.until:
+            return None
+        return self.started
+
+    def known_wait(self, now: int) -> WaitDurations:
+        """Return the wait for the first start. With a `missing_past`, that is a lower bound."""
+        if self.may_have_run_earlier:
+            return WaitDurations(0, 0, 0)
+        return self.lifecycle.wait_durations(now)
 
     @property
     def lifecycle(self) -> JobLifecycle:

@@ -32,7 +32,7 @@ def summary_sentences(report: Report) -> list[str]:
         used,
         *_describe_waits(total),
         *_describe_stops(report),
-        _describe_wasted_gpu_hours(hours),
+        _describe_wasted_gpu_hours(report),
         *_describe_unavailable_gpu_hours(hours),
     ]
 
@@ -49,21 +49,26 @@ def format_percent(part: float, whole: float) -> str:
     return f"{part / whole:.0%}" if whole else "-"
 
 
+def mark_lower_bound(figure: str, group: ReportGroup) -> str:
+    """Return a formatted wait or count, with `>=` if the group lacks the past of a job."""
+    return f">={figure}" if group.at_least and group.jobs else figure
+
+
 def _describe_waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]
+    at_least = "at least " if total.at_least else ""
     mean, longest = map(format_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
     created = f"{total.jobs:,} {by_count(total.jobs, 'job was', 'jobs were')} created"
     if total.not_started:
-        created += (
-            f", of which {total.not_started:,} {by_count(total.not_started, 'has', 'have')} not started"
-        )
+        have = by_count(total.not_started, "has", "have")
+        created += f", of which {at_least}{total.not_started:,} {have} not started"
     parts = total.wait_hours
     if not (waited := parts.queue + parts.scheduling + parts.startup):
         return [f"{created}; the source shows no wait longer than 0s."]
     queue, scheduling, startup = (format_percent(each, waited) for each in astuple(parts))
     return [
-        f"{created}; the mean wait was {mean}, and the longest {longest}.",
+        f"{created}; the mean wait was {at_least}{mean}, and the longest {at_least}{longest}.",
         f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
     ]
 
@@ -73,16 +78,21 @@ def _describe_stops(report: Report) -> list[str]:
     if not total.stops:
         return []
     counts = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
-    sentences = [f"Jobs were {describe_causes(counts, at_least=report.stops_at_least)}."]
+    sentences = [f"Jobs were {describe_causes(counts, at_least=report.stops_at_least or total.at_least)}."]
     if (seconds := total.wait_after_stops_hours * 3600) >= 1:
-        sentences.append(f"After stops, they waited {format_seconds(seconds)} in all to run again.")
+        at_least = "at least " if total.at_least else ""
+        sentences.append(f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again.")
     return sentences
 
 
-def _describe_wasted_gpu_hours(hours: GpuHours) -> str:
+def _describe_wasted_gpu_hours(report: Report) -> str:
+    hours = report.gpu_hours
+    before_start = format_hours(hours.allocated_before_start)
+    if report.allocated_before_start_at_least:
+        before_start = f"at least {before_start}" if hours.allocated_before_start else "an unknown number"
     return (
         f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
-        f"{format_hours(hours.allocated_before_start)} were allocated to jobs that had not started yet, "
+        f"{before_start} were allocated to jobs that had not started yet, "
         f"and {format_hours(hours.lost_to_preemption)} were lost to preemption."
     )
 

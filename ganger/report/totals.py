@@ -33,7 +33,7 @@ _STOP_COLUMNS: Final = ("stops", "wait_after_stops_hours", *CAUSE_COLUMNS)
 
 
 def report_columns(by: GroupBy) -> tuple[str, ...]:
-    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()), *_STOP_COLUMNS)
+    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()), *_STOP_COLUMNS, "at_least")
 
 
 def grouping_label_key(by: GroupBy) -> str | None:
@@ -129,7 +129,8 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     created: str | UnsetType = UNSET
     """When the job was created, in RFC 3339. Only with `by=job`."""
     started: str | UnsetType | None = UNSET
-    """When the job first started, in RFC 3339, or None if it has not. Only with `by=job`."""
+    """When the job first started, in RFC 3339, or None if it has not. With `atLeast`, None can also mean
+    that the time is unknown. Only with `by=job`."""
     ended: str | UnsetType | None = UNSET
     """When the job ended, in RFC 3339, or None if it has not. Only with `by=job`."""
     exact_gpus: float | UnsetType = UNSET
@@ -146,6 +147,9 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The number of stops for each cause that occurred, such as `drained`, the most frequent first."""
     wait_after_stops_hours: float = 0.0
     """The hours that jobs which had started waited to run again after a stop. No other wait includes them."""
+    at_least: bool = False
+    """True (1 in CSV) if a job's past was pruned or not exported. The waits, preemptions, stops and jobs
+    that have not started are then lower bounds."""
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):
@@ -168,6 +172,8 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     `idleWhileJobsWaited` count only what was read."""
     stops_at_least: bool = False
     """True if there may have been more stops, since the source has only the objects of one moment."""
+    allocated_before_start_at_least: bool = False
+    """True if `allocatedBeforeStart` leaves out a job whose first start is unknown."""
 
     def rows(self) -> list[dict[str, str | float | None]]:
         """A flat row for each group, with the columns of the CSV. There is none for the total."""
@@ -181,7 +187,7 @@ def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     row = dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
     by_cause = (group.stops_by_cause.get(cause, 0) for cause in CAUSE_COLUMNS.values())
     stops = group.stops, group.wait_after_stops_hours, *by_cause
-    return row | dict(zip(_STOP_COLUMNS, stops, strict=True))
+    return row | dict(zip(_STOP_COLUMNS, stops, strict=True)) | {"at_least": group.at_least}
 
 
 # How `report` and `plan` sum up waits, and group jobs by size.

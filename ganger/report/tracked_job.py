@@ -23,7 +23,7 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
-from ganger.report.rows import GpuPeriod, JobRow
+from ganger.report.rows import GpuPeriod, JobRow, MissingPast
 from ganger.report.stop_record import StopRecord
 
 
@@ -168,6 +168,9 @@ def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
         periods.append(new)
 
 
+_FIRST_PODS_US: Final = 2 * SECOND
+"""Pods that were created so soon after their job have replaced no others."""
+
 _JOB: Final = BatchJobReader.declared.name
 
 
@@ -216,6 +219,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     is_service: bool = False
     is_old_service: bool = False
     stops: StopRecord = msgspec.field(default_factory=StopRecord)
+    missing_past: MissingPast | None = None
 
     def add_member(self, subject: str, member: PodLife | TrackedPart) -> None:
         if isinstance(member, PodLife):
@@ -232,6 +236,15 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Start the job's wait at a member's creation time, unless it began earlier."""
         self.life.created = min(self.life.created, created) if self.has_begun else created
         self.has_begun = True
+
+    def has_first_pods(self) -> bool:
+        """Return whether the job's objects prove that it never had other Pods."""
+        if self.subject in self.pods:
+            return len(self.pods) == 1
+        summary = self._summarize_parts()
+        if summary.top is None or self.is_old_service or not 0 < summary.wanted <= len(self.pods):
+            return False
+        return max(pod.created for pod in self.pods.values()) <= summary.top.created + _FIRST_PODS_US
 
     def owner_job_end_time(self, pod: PodLife) -> int:
         """Return when the Pod's Job ended, else LATEST. Needed for old logs, which lack Pod end times."""
@@ -471,6 +484,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             asks=self.asks,
             labels={**of_namespace, **self.namespace_labels, **self.labels},
             unknown=accounts.unknown,
+            missing_past=self.missing_past,
         )
 
     def with_stops(self, row: JobRow, *, is_complete: bool) -> JobRow:

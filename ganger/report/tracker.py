@@ -35,7 +35,7 @@ from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex, OpenJobs
 from ganger.report.job_parts import PARSE_ERRORS, QUEUED_KINDS, TemplateGpus, TrackedPart
 from ganger.report.pod_life import SeenTime
-from ganger.report.rows import CapacityStep, JobRow
+from ganger.report.rows import CapacityStep, JobRow, MissingPast
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
@@ -166,6 +166,18 @@ class JobTracker:
             self._pods.update_container_failures(key, found)
         if self._counts_stops:
             self._signs.read_stored_objects()
+        self._mark_missing_past(groups)
+
+    def _mark_missing_past(self, groups: Iterable[Group]) -> None:
+        never_scheduled = {
+            group.subject
+            for group in groups
+            if not group.foreign and group.condition is not None and group.condition.status == "False"
+        }
+        for job in self._filing.jobs:
+            if job.counts_in_report:
+                is_first_run = job.subject in never_scheduled or job.has_first_pods()
+                job.missing_past = MissingPast(self.state.at, may_have_run=not is_first_run)
 
     def _yield_then_handle_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
         """Yield `events`, and call the handler of each after `fold` has applied it."""

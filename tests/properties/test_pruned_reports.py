@@ -4,6 +4,7 @@ import re
 from contextlib import closing, suppress
 from functools import cache
 from itertools import chain, count, groupby, repeat
+from operator import attrgetter
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
@@ -11,7 +12,7 @@ from unittest.mock import DEFAULT, patch
 
 import pytest
 import zstandard
-from sqlalchemy import select
+from sqlalchemy import delete, select
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
@@ -24,7 +25,7 @@ from ganger.report.projection import build_projection, sum_jobs_at_times
 from ganger.report.report import build_report
 from ganger.report.rows import Projection
 from ganger.report.tracker import JobTracker
-from ganger.store import tables
+from ganger.store import report_cache, tables
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
@@ -152,6 +153,33 @@ def test_repeated_prunes_change_no_later_report(sqlite_path, sqlite_store, seed,
     assert_same_reports(writer, whole, random)
 
 
+@pytest.mark.parametrize("seed", range(rounds(1, full=40)))
+def test_a_rebuilt_cache_gives_true_figures_or_marked_lower_bounds(sqlite_store, seed):
+    whole = whole_log(seed)
+    truth = {(job.name, job.created): job for job in build_report(whole.rows, by="job").groups}
+    cluster = whole.written_to(sqlite_store)
+    for cut in sorted(Random(seed).sample(range(cluster.position // 5, cluster.position), 4)):
+        since = prune(cluster, cut).base.at
+        with sqlite_store.write_transaction() as connection:
+            connection.execute(delete(tables.report_checkpoints))
+        report = build_report(build_projection(cluster), by="job")
+        assert report.total.at_least
+        for job in report.groups:
+            if job.at_least and job.kind in ("Deployment", "StatefulSet"):  # dated by its oldest Pod
+                assert job.started is None
+                continue
+            true = truth[job.name, job.created]
+            assert job.at_least or job == true
+            assert job.started in (None, true.started)
+            for figure in map(attrgetter, ("wait_seconds.max", "preemptions", "stops", "not_started")):
+                assert figure(job) <= figure(true), figure
+        missing_hours = (
+            build_report(whole.rows, since=since).gpu_hours.allocated_before_start
+            - report.gpu_hours.allocated_before_start
+        )
+        assert missing_hours == 0 or (missing_hours > 0 and report.allocated_before_start_at_least)
+
+
 class Killed(BaseException):
     """Ends a prune, whatever errors it handles."""
 
@@ -198,3 +226,21 @@ def test_a_fold_that_saves_after_the_prune_brings_nothing_back(store):
     late.cache.save(late.checkpoint(), late.unsaved)
     assert_cache_names_nothing_pruned(cluster, whole)
     assert_same_reports(cluster, whole, Random(0))
+
+
+def test_a_prune_deletes_no_block_that_a_writer_has_saved_again(sqlite_store, monkeypatch):
+    whole = whole_log(0)
+    cluster = whole.written_to(sqlite_store)
+    fold = fold_up_to(cluster, cluster.position)
+    with sqlite_store.write_transaction() as connection:
+        connection.execute(delete(tables.report_checkpoints))
+    lock = report_cache.lock_stream_briefly
+
+    def let_the_writer_go_first(log):
+        monkeypatch.setattr(report_cache, "lock_stream_briefly", lock)
+        fold_up_to(cluster, cluster.position)
+        return lock(log)
+
+    monkeypatch.setattr(report_cache, "lock_stream_briefly", let_the_writer_go_first)
+    fold.cache.delete_unused_blocks()
+    assert {len(fold.jobs_in(block)) for block in fold.cache.load().blocks} == {cache_fold.BLOCK_JOBS}

@@ -13,7 +13,7 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import format_gpus
-from ganger.report.summary import format_hours, format_percent, summary_sentences
+from ganger.report.summary import format_hours, format_percent, mark_lower_bound, summary_sentences
 from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key, report_columns
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
@@ -82,16 +82,21 @@ def _add_table(page: TextLines, report: Report, by: GroupBy) -> None:
     add_listing_table(page, header, style_rows(rows), spare=[each for each in drop_order if each in header])
 
 
+def _cell_of_created_jobs(figure: str, group: ReportGroup) -> str:
+    return mark_lower_bound(figure, group) if group.jobs else "-"
+
+
 def _stop_cells(group: ReportGroup) -> tuple[str, str]:
-    count = str(group.stops) if group.jobs else "-"
+    count = _cell_of_created_jobs(str(group.stops), group)
     hours = group.wait_after_stops_hours
-    return count, format_seconds(hours * 3600) if hours else "-"
+    return count, mark_lower_bound(format_seconds(hours * 3600), group) if hours else "-"
 
 
 def _group_row(group: ReportGroup) -> Sequence[str]:
-    counts = map(str, (group.jobs, group.not_started, group.preemptions))
+    counts = [str(group.jobs)]
+    counts += (mark_lower_bound(str(each), group) for each in (group.not_started, group.preemptions))
     parts = astuple(group.wait_hours)
-    lengths = (format_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
+    lengths = (_cell_of_created_jobs(format_seconds(each), group) for each in astuple(group.wait_seconds))
     shares = (format_percent(each, sum(parts)) for each in parts)
     offered = () if group.allocatable_gpu_hours is UNSET else (format_hours(group.allocatable_gpu_hours),)
     return escape_to_one_line(group.name), *counts, format_hours(group.gpu_hours), *lengths, *shares, *offered
@@ -99,19 +104,21 @@ def _group_row(group: ReportGroup) -> Sequence[str]:
 
 def _job_row(job: ReportGroup) -> Sequence[str]:
     """Return a job's table cells. A job older than the report's period has `-` for waits and preemptions."""
-    state = (
-        ("ended" if job.started else "never started")
-        if job.ended
-        else ("started" if job.started else "waiting")
-    )
+    state = _job_state(job)
     gpus = format_gpus(job.exact_gpus or job.gpus or 0)
     waits = job.wait_seconds.max, *(hours * 3600 for hours in astuple(job.wait_hours))
     return (
         *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, job.created, state)),
-        str(job.preemptions) if job.jobs else "-",
+        _cell_of_created_jobs(str(job.preemptions), job),
         format_hours(job.gpu_hours),
-        *(format_seconds(each) if job.jobs else "-" for each in waits),
+        *(_cell_of_created_jobs(format_seconds(each), job) for each in waits),
     )
+
+
+def _job_state(job: ReportGroup) -> str:
+    if job.ended:
+        return "ended" if job.started or job.at_least else "never started"
+    return "started" if job.started or job.stage == "running" else "waiting"
 
 
 def report_csv(report: Report, by: GroupBy) -> str:
