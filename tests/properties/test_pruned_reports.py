@@ -32,7 +32,7 @@ from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.stopped_jobs.cluster import PlayedCluster
-from support.stopped_jobs.jobs import create_queue
+from support.stopped_jobs.jobs import Deployment, create_queue
 from support.stopped_jobs.script import KINDS
 from support.stores.empty_store import open_new_store
 from support.stores.restoring import backed_up
@@ -244,3 +244,24 @@ def test_a_prune_deletes_no_block_that_a_writer_has_saved_again(sqlite_store, mo
     monkeypatch.setattr(report_cache, "lock_stream_briefly", let_the_writer_go_first)
     fold.cache.delete_unused_blocks()
     assert {len(fold.jobs_in(block)) for block in fold.cache.load().blocks} == {cache_fold.BLOCK_JOBS}
+
+
+def test_a_service_keeps_only_the_first_of_its_old_gpu_periods(sqlite_store):
+    played = PlayedCluster(sqlite_store, Random(0))
+    service = Deployment(played, "serve")
+    for action in service.actions():
+        played.wait(600)
+        action()
+    played.wait(600)
+    played.add_node()
+    played.wait(0)
+    cluster = open_cluster(sqlite_store)
+
+    def ended_periods():
+        (row,) = (job for job in build_projection(cluster).jobs if job.name == "serve" and not job.ended)
+        return [each for each in row.allocated + row.lost + row.waiting if each.end is not None]
+
+    before = ended_periods()
+    prune(cluster, cluster.position)
+    failed_but_not_deleted = sum(pod.terminal for pod in cluster.state.pods.values())
+    assert len(ended_periods()) == 1 + failed_but_not_deleted < len(before)
