@@ -23,7 +23,6 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.store.background_verifier import BackgroundVerifier
-from ganger.store.damage import verify_since_snapshot
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
@@ -77,7 +76,7 @@ class ServedCluster:
 
 
 class Clusters:
-    """The server's open clusters. Each is opened on first use, after its newest events are verified.
+    """The server's open clusters. Each is opened on first use, and then verified in the background.
 
     The `default` cluster is opened at once. `clock` creates each cluster's clock. With `work`, a pool of
     workers schedules the Pods of all clusters. `saved` is a default cluster that was just loaded from a file:
@@ -125,14 +124,14 @@ class Clusters:
     def open(self, name: str, *, must_exist: bool = False) -> ServedCluster:
         """The cluster `name`, opened if necessary.
 
-        Raises NotFound if it `must_exist` and has no events, CorruptLog if its log is damaged.
+        Raises NotFound if it `must_exist` and has no events, DamageFound if its State cannot be folded.
         """
         if must_exist and name != self.default and EventLog(self.store, name).head().position == 0:
             raise NotFound(f'clusters "{name}" not found', name=name, kind="clusters")
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
-                served = self._open[name] = self._start_serving(self._verify_and_open(name))
+                served = self._open[name] = self._start_serving(self._open_cluster(name))
             elif served.log.seen.loss is not None:
                 served.tail.close()
                 served.cluster.reload_after_store_rollback()
@@ -181,13 +180,17 @@ class Clusters:
             if served.log.seen.loss is not None:
                 self.open(served.log.stream)
 
-    def _verify_and_open(self, name: str) -> Cluster:
-        event_log = EventLog(self.store, name)
-        trusted_until = verify_since_snapshot(event_log, self._raise_if_closed)
-        cluster = Cluster.open(self.store, name, clock=self._clock())
+    def _open_cluster(self, name: str) -> Cluster:
+        cluster = Cluster.open(
+            self.store,
+            name,
+            clock=self._clock(),
+            for_the_past=self.store.read_only,
+            progress=self._raise_if_closed,
+        )
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
             raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
-        self.verifier.add_log(event_log, trusted_until)
+        self.verifier.add_log(cluster.log, cluster.log.head().position)
         if self._schedules:
             _warn_if_log_has_rested(cluster)
         return cluster
@@ -206,7 +209,7 @@ class Clusters:
         )
 
     def _raise_if_closed(self, _position: int) -> None:
-        """Raise StoreUnavailable if the server is shutting down, to abort a long log verification."""
+        """Raise StoreUnavailable if the server is shutting down, to abort the fold of a long log."""
         if self._closed:
             raise StoreUnavailable("the server is shutting down: try again")
 

@@ -77,7 +77,7 @@ def serve(
 ) -> int:
     """Run the HTTP server until SIGTERM or SIGINT, and return the exit code 0.
 
-    It first verifies the log's newest events, and logs its own URL. `/metrics` includes the given recorder
+    It first folds the log's newest events, and logs its own URL. `/metrics` includes the given recorder
     and scheduler. Raises StoreError, or CorruptLog with the position of the first damaged event.
     """
     read_only = endpoint.options.read_only

@@ -12,6 +12,7 @@ MODULES = {
     "store": ("P1", "P2", "P3", "P4", "P5"),
     "append": ("P190",),
     "fold": ("P6", "P7"),
+    "verified_fold": ("P193", "P198"),
     "snapshot": ("P8", "P9"),
     "placement": ("P10", "P11", "P12", "P14"),
     "pod_rules": ("P13",),

@@ -109,6 +109,7 @@ class CorruptLog(GangerError):
 
     def __init__(self, message: str, *, position: int | None = None) -> None:
         super().__init__(message if position is None else f"position {position}: {message}")
+        self.fault = message
         self.position = position
 
 

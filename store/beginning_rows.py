@@ -10,6 +10,7 @@ import msgspec
 from sqlalchemy import Connection, insert, select
 
 from ganger.domain.errors import CorruptLog
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead
 from ganger.store.tables import beginnings, origins, streams
@@ -17,13 +18,22 @@ from ganger.store.tables import beginnings, origins, streams
 _WITH_STREAMS = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
 
 
-def read_log_start(connection: Connection, stream: str) -> tuple[LogStart, bytes] | None:
-    """Return the position, State and hash at which `stream` starts; None if it starts at position 1."""
+class StoredStart(NamedTuple):
+    """The row of a beginning: the start, its hash with the carried events, and that of its State alone."""
+
+    start: LogStart
+    start_hash: bytes
+    line_hash: bytes | None
+
+
+def read_log_start(connection: Connection, stream: str) -> StoredStart | None:
+    """Return where `stream` starts, unchecked; None if it starts at position 1."""
     query = select(beginnings).select_from(_WITH_STREAMS).where(streams.c.name == stream)
     row = connection.execute(query).one_or_none()
     if row is None:
         return None
-    return LogStart(LogHead(row.position, row.chain_hash, row.at_us), row.line), row.start_hash
+    start = LogStart(LogHead(row.position, row.chain_hash, row.at_us), row.line)
+    return StoredStart(start, row.start_hash, row.line_hash)
 
 
 def read_carried_event_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
@@ -55,6 +65,7 @@ def write_log_start(
             chain_hash=start.head.hash,
             start_hash=start_hash,
             line=start.line,
+            line_hash=chained_hash(GENESIS, start.line),
             carried=None if checksums is None else msgspec.msgpack.encode(checksums),
         )
     )

@@ -18,6 +18,8 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 
+WRONG_START_HASH = "the state at which the log begins does not match its hash"
+
 
 class StateLine(msgspec.Struct, frozen=True, kw_only=True):
     """The encoded cluster State at which a partial log begins, stored as one JSON line.

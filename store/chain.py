@@ -7,6 +7,9 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.store.errors import DamagedEvent
+
+WRONG_HASH = "the hash does not match the line and the hash before it"
 
 
 class StoredEvent(NamedTuple):
@@ -17,6 +20,10 @@ class StoredEvent(NamedTuple):
     at: int
     line: bytes
     hash: bytes
+
+
+CheckedEvent = StoredEvent | DamagedEvent
+"""What a read finds at a position."""
 
 
 class LogHead(NamedTuple):
@@ -47,22 +54,22 @@ class ChainChecker:
 
     def check(self, event: StoredEvent) -> Envelope:
         """Verify the log's next event and return its decoded envelope. Raises CorruptLog."""
-        position, kind, at, line, digest = event
-        expected = self._position + 1
+        position, expected = event.position, self._position + 1
         if position != expected:
             raise CorruptLog(f"the event is missing, the next one has position {position}", position=expected)
-        envelope = self.check_line(line, digest)
-        if envelope.kind != kind:
-            raise CorruptLog(f"the line has type {envelope.kind}, the row has type {kind}", position=position)
-        if envelope.at != at:
-            raise CorruptLog(f"the line has time {envelope.at}, the row has time {at}", position=position)
+        envelope = self.check_line(event.line, event.hash)
+        require_columns_of_line(event, envelope)
         return envelope
 
     def check_line(self, line: bytes, digest: bytes) -> Envelope:
         """Check the hash and order of the next event, given as a bare line; return its envelope."""
-        position = self._position + 1
         if chained_hash(self._hash, line) != digest:
-            raise CorruptLog("the hash does not match the line and the hash before it", position=position)
+            raise CorruptLog(WRONG_HASH, position=self._position + 1)
+        return self.check_order_of_line(line, digest)
+
+    def check_order_of_line(self, line: bytes, digest: bytes) -> Envelope:
+        """Check the next event as `check_line` does, if a read of a store has checked its hash."""
+        position = self._position + 1
         try:
             envelope = decode_line(line)
         except msgspec.DecodeError as error:
@@ -85,3 +92,15 @@ class ChainChecker:
                 f"the event cannot have index {envelope.index} in the batch that begins at position {batch}",
                 position=position,
             )
+
+
+def require_columns_of_line(event: StoredEvent, envelope: Envelope) -> None:
+    """Raise CorruptLog if the position, type or time of the event's row differs from its line."""
+    for column, in_line, in_row in (
+        ("position", envelope.position, event.position),
+        ("type", envelope.kind, event.type),
+        ("time", envelope.at, event.at),
+    ):
+        if in_line != in_row:
+            fault = f"the line has {column} {in_line}, the row has {column} {in_row}"
+            raise CorruptLog(fault, position=event.position)

@@ -1,39 +1,43 @@
-"""Marks a log as damaged, so that no process appends to it, also after a restart.
+"""Decides whether the present state of a log rests on its damage, and marks the log (decision 0069).
 
-The mark is in the stream's row, which each append reads. A process that only reads writes the mark too, if
-the database allows it: in a cluster, the read-only servers are the processes that verify the log.
+The present state is the newest snapshot, the events after it, and the events that `needed_positions` lists.
+If one of these cannot be read, no process appends to the log, also after a restart. A process that only reads
+writes the mark too, if the database allows it: in a cluster, the read-only servers verify the log.
 """
 
 import logging
-from collections.abc import Iterator
+import time
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
-
-from sqlalchemy import select, update
+from types import MappingProxyType
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.state.snapshots.codec import FORMAT
-from ganger.store.chain import LogHead
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state
+from ganger.domain.state.state import State
+from ganger.store.damage_marks import (
+    Damage,
+    DamageMark,
+    join_adjacent,
+    read_mark,
+    write_found_damage,
+    write_harm,
+)
 from ganger.store.engine import Store
-from ganger.store.errors import DamageFound, MarkedAsDamaged, StoreDamaged, StoreError
-from ganger.store.log import EventLog
+from ganger.store.errors import DamagedEvent, DamageFound, MarkedAsDamaged, StoreDamaged, StoreError
+from ganger.store.log import PAGE, EventLog
 from ganger.store.snapshots import Snapshots
-from ganger.store.tables import streams
-from ganger.store.verify import Progress, verify_log, verify_up_to
+from ganger.store.verify import Progress, find_damage, verify_events_after
 
 logger = logging.getLogger("ganger.store")
 
 
-def read_damage_marks(store: Store) -> dict[str, str]:
-    """Return what is wrong with each marked log, by the name of its cluster."""
-    query = select(streams.c.name, streams.c.damage).where(streams.c.damage.is_not(None))
-    with store.read_transaction() as connection:
-        return {row.name: row.damage for row in connection.execute(query)}
-
-
-def require_no_damage_mark(log: EventLog) -> None:
-    fault = read_damage_marks(log.store).get(log.stream)
-    if fault is not None:
-        raise MarkedAsDamaged(log.stream, fault)
+def require_no_harm(log: EventLog) -> None:
+    """Raise MarkedAsDamaged if the log is marked to refuse writes."""
+    harm = log.read_harm()
+    if harm is not None:
+        raise MarkedAsDamaged(log.stream, harm)
 
 
 @contextmanager
@@ -41,72 +45,140 @@ def remember_damage(log: EventLog) -> Iterator[None]:
     """Mark `log` if the block finds it damaged, and raise DamageFound, which names the way out."""
     try:
         yield
+    except DamageFound:
+        raise
     except (CorruptLog, StoreDamaged) as error:
-        is_damaged = True
-        if log.store.older_revision is None:  # older tables have no place for the mark
-            try:
-                is_damaged = _mark_if_confirmed(log, error)
-            except StoreError as refusal:
-                logger.warning("cluster %r could not be marked as damaged: %s", log.stream, refusal)
-        if not is_damaged:
-            raise StoreError(
-                f"a read of cluster {log.stream!r} failed ({error}), but its log is intact now: try again"
-            ) from error
-        raise DamageFound(log.stream, error) from error
+        position = error.position if isinstance(error, CorruptLog) else None
+        mark = mark_damage(log, None if position is None else [position])
+        if mark.is_damaged:
+            raise DamageFound(mark.describe(log.stream), position) from error
+        if not isinstance(error, DamagedEvent | StoreDamaged):
+            raise  # the event is as it was written
+        fault = error.describe() if isinstance(error, DamagedEvent) else error
+        raise StoreError(
+            f"a read of cluster {log.stream!r} failed ({fault}), but its log is intact now: try again"
+        ) from error
 
 
-def _mark_if_confirmed(log: EventLog, fault: CorruptLog | StoreDamaged) -> bool:
-    """Mark the log if a new connection finds damage too, and return whether it does. Raises StoreError.
+def mark_damage_in(
+    log: EventLog, *, after: int = 0, until: int | None = None, progress: Progress | None = None
+) -> DamageMark:
+    """Verify a part of the log, by default all of it. Return the mark if the part is damaged."""
+    try:
+        found = damage_of(log, find_damage(log, after=after, until=until, progress=progress))
+    except StoreDamaged:
+        return mark_damage(log, None)
+    positions = [position for each in found for position in each.positions]
+    return mark_damage(log, positions) if positions else DamageMark()
 
-    The first read may have been wrong, or from before a repair or a failover.
+
+def mark_suspected_damage(
+    store: Store, *, known: Mapping[str, DamageMark] = MappingProxyType({})
+) -> dict[str, DamageMark]:
+    """Mark the new damage that reads of `store` have met. Return these marks, by the name of the cluster."""
+    suspected = store.suspected_damage.copy()
+    store.suspected_damage.difference_update(suspected)
+    marks = {}
+    for name in sorted({stream for stream, _ in suspected}):
+        log = EventLog(store, name)
+        mark = known.get(name) or log.read_damage_mark()
+        if new := [each for stream, each in suspected if stream == name and not mark.has_position(each)]:
+            marks[name] = mark_damage(log, new)
+    return marks
+
+
+def mark_damage(log: EventLog, positions: Collection[int] | None) -> DamageMark:
+    """Check suspected positions, or the whole log for None, and add their damage to the log's mark.
+
+    A new connection checks them: the first read may have been wrong, or from before a repair or a failover.
+    Returns the mark, also if the store does not allow to write it.
     """
-    position = fault.position if isinstance(fault, CorruptLog) else None
-    with closing(log.store.open_writable_twin()) as store:
-        if log.stream in read_damage_marks(store):
-            return True
-        current = EventLog(store, log.stream)
+    log.store.suspected_damage.difference_update((log.stream, each) for each in positions or ())
+    if log.store.older_revision is None:  # older tables have no place for the mark
         try:
-            if position is not None:  # this finds most damage at once
-                verify_up_to(current, position, after=position - 1)
-            verify_log(current, deep=True)
-        except (CorruptLog, StoreDamaged) as error:
-            _replace_mark(log, old=None, new=str(error))
-            return True
-    return False
+            with closing(log.store.open_writable_twin()) as store:
+                current = EventLog(store, log.stream)
+                mark = _assess(current, positions)
+                _add_to_stored_mark(current, mark)
+                return mark
+        except StoreError as refusal:
+            logger.warning("cluster %r could not be marked as damaged: %s", log.stream, refusal)
+    return _assess(log, positions)
 
 
-def verify_since_snapshot(log: EventLog, progress: Progress | None = None) -> int:
-    """Verify the events that a start folds, and return the position before them. Raises DamageFound."""
-    position = _newest_snapshot_position(log)
-    with remember_damage(log):
-        verify_log(log, after=position, progress=progress)
-    return position
+def damage_of(log: EventLog, faults: Iterable[CorruptLog]) -> tuple[Damage, ...]:
+    """Return the damage that is found now. A fault without a position is one of the log's start."""
+    now = time.time_ns() // 1000
+    found = []
+    for each in faults:
+        position = log.position_before_start() if each.position is None else each.position
+        found.append(Damage(position, position, now, each.fault))
+    return join_adjacent(found)
 
 
-def _newest_snapshot_position(log: EventLog) -> int:
+def find_harm(log: EventLog) -> str | None:
+    """Return the fault that keeps the present state from being built of intact events; None if none does."""
+    try:
+        with log.consistent_view() as now:
+            state = _load_newest_state(now)
+            verify_events_after(now, state.position)
+            fold(
+                state, (EVENT_READER.decode_event(each.type, each.line) for each in now.read(state.position))
+            )
+            require_intact_events(now, state.needed_positions())
+    except (CorruptLog, StoreDamaged) as error:
+        return error.describe() if isinstance(error, DamagedEvent) else str(error)
+    return None
+
+
+def require_intact_events(log: EventLog, positions: Iterable[int]) -> None:
+    """Raise DamagedEvent for the first of these events that is damaged."""
+    wanted = sorted(positions)
+    for first in range(0, len(wanted), PAGE):
+        log.events_at_positions(wanted[first : first + PAGE])
+
+
+def _load_newest_state(log: EventLog) -> State:
     snapshots = Snapshots(log.store, log.stream, format=FORMAT)
     for position in snapshots.positions():  # `load` would delete snapshots that a salvage can use
         body, _ = snapshots.read_body_or_fault(position)
         if body is not None:
-            return position
-    return 0
+            return decode_state(body)
+    start = log.read_start()
+    return State() if start is None else decode_state(start.state.state)
 
 
-def verify_and_update_mark(log: EventLog, progress: Progress | None = None) -> LogHead:
-    """Verify the whole log with its indexes, and remove its mark if it passes. Raises DamageFound."""
-    fault = read_damage_marks(log.store).get(log.stream)
-    with remember_damage(log):
-        head = verify_log(log, deep=True, progress=progress)
-    if fault is not None:
-        try:
-            _replace_mark(log, old=fault, new=None)
-        except StoreError as refusal:
-            raise StoreError(f"the log is intact, but stays marked as damaged: {refusal}") from refusal
-        logger.warning("cluster %r is no longer marked as damaged, and accepts writes", log.stream)
-    return head
+def _assess(log: EventLog, positions: Collection[int] | None) -> DamageMark:
+    known = log.read_damage_mark()
+    try:
+        found = damage_of(log, _find_damage_at(log, positions))
+    except StoreDamaged as error:  # a write to a damaged file can destroy more of it
+        return known.joined_with(DamageMark(str(error)))
+    if not found:
+        return known
+    return known.joined_with(DamageMark(known.harm or find_harm(log), found))
 
 
-def _replace_mark(log: EventLog, *, old: str | None, new: str | None) -> None:
-    statement = update(streams).where(streams.c.name == log.stream, streams.c.damage == old)
-    with closing(log.store.open_writable_twin()) as store, store.write_transaction() as connection:
-        connection.execute(statement.values(damage=new))
+def _find_damage_at(log: EventLog, positions: Collection[int] | None) -> Iterator[CorruptLog]:
+    if positions is None:
+        yield from find_damage(log)
+        return
+    checked = -1
+    for position in sorted(positions):
+        if position > checked:  # its neighbours are checked too, since damage seldom comes alone
+            checked = max(position, log.position_before_start()) + PAGE
+            yield from find_damage(log, after=max(0, position - 2), until=checked)
+
+
+def _add_to_stored_mark(log: EventLog, new: DamageMark) -> None:
+    if new == log.read_damage_mark():
+        return
+    if new.harm is not None:  # by itself, since a role may have the right to this column alone
+        with log.store.write_transaction() as connection:
+            write_harm(connection, log.stream, new.harm)
+    with log.store.write_transaction() as connection:
+        log.store.backend.lock_stream(connection, log.stream)
+        known = read_mark(connection, log.stream)
+        just_pruned = {each.first for each in known.removed if each not in new.removed}
+        found = [each for each in new.found if each.first not in just_pruned]
+        write_found_damage(connection, log.stream, join_adjacent([*known.found, *found]))

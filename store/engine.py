@@ -55,6 +55,8 @@ class Store:
         self.translated_errors = _TranslatedErrors(self.backend, self.where)
         self.older_revision: str | None = None
         """The schema of the tables, if they are older and are read as if they were upgraded."""
+        self.suspected_damage: set[tuple[str, int]] = set()
+        """The streams and positions at which reads have failed, until `damage.mark_damage` checks them."""
         self._frozen: Connection | None = None
         self.change_feed = ChangeFeed(self.backend.listen_for_appends, self._stream_positions)
         self.clock_skew = ClockSkew(

@@ -2,6 +2,8 @@
 
 from ganger.domain.errors import CorruptLog, GangerError
 
+MISSING_EVENT = "the event is missing"
+
 
 class StoreError(GangerError):
     """The store cannot do what was requested."""
@@ -36,25 +38,49 @@ class StoreReadOnly(StoreError):
 
 
 class MarkedAsDamaged(StoreReadOnly):
-    """The log was found damaged, and takes no writes until it is repaired. Recorders wait for that."""
+    """The present state rests on damage, so the log takes no writes. Recorders wait for its repair."""
 
     def __init__(self, stream: str, fault: str) -> None:
-        super().__init__(f"writes are refused: {describe_damage(stream, fault)}")
+        super().__init__(f"writes are refused: {describe_harmful_damage(stream, fault)}")
+
+
+class DamagedEvent(CorruptLog):
+    """A stored event is missing, or is not as it was written."""
+
+    position: int
+
+    def __init__(self, stream: str, position: int, fault: str) -> None:
+        advice = f"The log of cluster {stream!r} is damaged there: `ganger log verify` names the way out"
+        super().__init__(f"{fault}. {advice}", position=position)
+        self.stream = stream
+        self.fault = fault
+
+    def describe(self) -> str:
+        return f"position {self.position}: {self.fault}"
 
 
 class DamageFound(CorruptLog):
-    """A stored log has failed its verification."""
+    """The damage of a stored log was confirmed. The message says whether writes go on, and the way out."""
 
-    def __init__(self, stream: str, fault: GangerError) -> None:
-        super().__init__(describe_damage(stream, str(fault)))
-        self.position = fault.position if isinstance(fault, CorruptLog) else None
+    def __init__(self, message: str, position: int | None) -> None:
+        super().__init__(message)
+        self.position = position
 
 
-def describe_damage(stream: str, fault: str) -> str:
+def describe_harmful_damage(stream: str, fault: str) -> str:
     return (
-        f"{fault}. The log of cluster {stream!r} is damaged. To go on, keep this store as evidence, run"
-        " `ganger db backup --salvage FILE`, and restore FILE into a new store. If you repair this store"
-        " instead, run `ganger log verify` afterwards"
+        f"{fault}. The log of cluster {stream!r} is damaged, and its present state may rest on that, so no"
+        " Pod is bound. To go on, keep this store as evidence, run `ganger db backup --salvage FILE`, and"
+        " restore FILE into a new store. If you repair this store instead, run `ganger log verify` afterwards"
+    )
+
+
+def describe_harmless_damage(stream: str, fault: str) -> str:
+    return (
+        f"{fault}. The history of cluster {stream!r} is damaged there, and cannot be read. Its present state"
+        " is intact, so writes go on. Copy this store as evidence. Then repair it and run"
+        " `ganger log verify`, or let a prune remove the damage. Until then, back up with"
+        " `ganger db backup --salvage FILE`"
     )
 
 

@@ -5,24 +5,35 @@ SQLAlchemy: it gets its statements from its store.
 """
 
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from copy import copy
-from functools import cached_property, partial
+from functools import cached_property, partial, reduce
+from itertools import chain
 from typing import TYPE_CHECKING, Final, Self
 
-from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConflict
+from ganger.domain.errors import Expired, GangerError, PositionConflict
 from ganger.domain.log.envelope import Draft
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
-from ganger.store.beginnings import LogStart, LogStartWithEvents
-from ganger.store.chain import LogHead, StoredEvent
-from ganger.store.errors import ConnectionLost, MarkedAsDamaged, StoreError, StoreRemoved, StoreWentBack
+from ganger.store.beginnings import WRONG_START_HASH, LogStart, LogStartWithEvents
+from ganger.store.chain import CheckedEvent, LogHead, StoredEvent
+from ganger.store.errors import (
+    ConnectionLost,
+    DamagedEvent,
+    MarkedAsDamaged,
+    StoreError,
+    StoreRemoved,
+    StoreWentBack,
+)
 from ganger.store.rows import IdempotentAppend, StreamRow
 from ganger.store.seen_head import RewindDetector
+from ganger.store.skipped_damage import skip_or_raise
 
 if TYPE_CHECKING:
     from sqlalchemy import Connection
 
+    from ganger.store.damage_marks import DamageMark
     from ganger.store.engine import Store
     from ganger.store.stream_reader import StreamReader
 
@@ -62,6 +73,8 @@ append."""
 
 class EventLog:
     """The append-only event log of one stream, which need not exist yet. Thread-safe.
+
+    Every read checks the hashes of its events, and raises DamagedEvent when it reaches a damaged one.
 
     With `is_followed`, `head`, `read` and appends raise StoreWentBack once the store has lost an event that
     this object has already seen.
@@ -106,6 +119,14 @@ class EventLog:
         """When a recorder has last committed to the log, in microseconds; None if it has no recorder."""
         with self.store.read_transaction() as connection:
             return self._reader.last_recorder_commit_time(connection)
+
+    def read_damage_mark(self) -> "DamageMark":
+        with self.store.read_transaction() as connection:
+            return self._reader.read_damage_mark(connection)
+
+    def read_harm(self) -> str | None:
+        """Return the fault for which the log refuses writes, or None."""
+        return self.read_damage_mark().harm
 
     def append(
         self,
@@ -178,9 +199,15 @@ class EventLog:
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
         """Yield the events in a range of positions, in order; by default from the first to the newest.
 
-        One page of events is in memory at a time. Raises CorruptLog where a position is missing, Expired if
-        the log begins later.
+        One page of events is in memory at a time. Raises Expired if the log begins later.
         """
+        return self._require_intact(self.scan(after, until))
+
+    def scan(self, after: int = 0, until: int | None = None) -> Iterator[CheckedEvent]:
+        """Read as `read` does, but yield the damage of an event instead of raising it."""
+        return chain.from_iterable(self._scan_pages(after, until))
+
+    def _scan_pages(self, after: int, until: int | None) -> Iterator[list[CheckedEvent]]:
         seen = self.seen.head
         with self._translate_store_removal(), self._read_transaction() as connection:
             base, head = self._reader.start_and_head(connection)
@@ -192,13 +219,10 @@ class EventLog:
             page = self._read_page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
         while after < stop:
-            gap = _first_missing_position(page, after, stop)
-            if gap is not None:
-                yield from page[: gap - after - 1]
-                if gap <= (begins := self.position_before_start()):  # it was pruned during this read
-                    raise before_log_start_error(gap, begins)
-                raise CorruptLog("the event is missing", position=gap)
-            yield from page
+            if len(page) < min(stop - after, PAGE):
+                self.head()  # raises if a followed log went back
+                raise before_log_start_error(after + 1, self.position_before_start())  # it was just pruned
+            yield page
             after = page[-1].position
             if after < stop:
                 with self._read_transaction() as connection:
@@ -209,7 +233,11 @@ class EventLog:
         return next(iter(self.events_at_positions([min(position, MAX_POSITION)])), None)
 
     def events_at_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
-        """Return the events at the given positions, in log order, skipping missing ones."""
+        """Return the events at the given positions, in log order, skipping those that are not in the log."""
+        return list(self._require_intact(self.scan_positions(positions)))
+
+    def scan_positions(self, positions: Sequence[int]) -> list[CheckedEvent]:
+        """Read as `events_at_positions` does, but return the damage of an event instead of raising it."""
         wanted = sorted(set(positions))
         with self._read_transaction() as connection:
             return [
@@ -231,7 +259,8 @@ class EventLog:
 
         The cost depends on the number of such events, not on the length of the log.
         """
-        yield from self._read_matching_events({"subject": subject}, after, until, limit, newest_first)
+        found = self._scan_matching_events({"subject": subject}, after, until, limit, newest_first)
+        yield from self._require_intact(found, may_skip=True)
 
     def events_with_their_subject(
         self, names: Sequence[str], *, after: int = 0, until: int
@@ -244,7 +273,8 @@ class EventLog:
             about = self._subjects_by_position(names[first : first + PAGE], after, until)
             positions = sorted(about)
             for start in range(0, len(positions), PAGE):
-                for event in self.events_at_positions(positions[start : start + PAGE]):
+                page = self.scan_positions(positions[start : start + PAGE])
+                for event in self._require_intact(page, may_skip=True):
                     yield from ((name, event) for name in about[event.position])
 
     def subjects_with_prefix(self, prefix: str) -> list[str]:
@@ -285,7 +315,8 @@ class EventLog:
 
         `ATTEMPT`, `PLACEMENT` and `NODE_EVENTS` have an index. For any other type, the whole range is read.
         """
-        yield from self._read_matching_events({"type": type}, after, until, limit, newest_first)
+        found = self._scan_matching_events({"type": type}, after, until, limit, newest_first)
+        yield from self._require_intact(found, may_skip=True)
 
     def position_before_start(self) -> int:
         """The position before the first event: 0, unless the log is a window of a longer one."""
@@ -299,17 +330,33 @@ class EventLog:
     def read_start(self) -> LogStart | None:
         """Return the State at which a pruned or partial log starts; None for a log from position 1."""
         with self.store.read_transaction() as connection:
-            return self._reader.read_start(connection)
+            stored = self._reader.read_start(connection)
+        if stored is None:
+            return None
+        digest = chained_hash(GENESIS, stored.start.line)
+        if stored.line_hash is None:
+            digest = reduce(chained_hash, (each.line for each in self.retained_old_events()), digest)
+        if digest != (stored.line_hash or stored.start_hash):
+            if self.position_before_start() != stored.start.head.position:  # it was just pruned
+                return self.read_start()
+            raise DamagedEvent(self.stream, stored.start.head.position, WRONG_START_HASH)
+        return stored.start
 
     def retained_old_events(self) -> Iterator[StoredEvent]:
         """Yield the events from before the log's start to which its start State refers, in order."""
+        return self._require_intact(self.scan_retained_old_events())
+
+    def scan_retained_old_events(self) -> Iterator[CheckedEvent]:
+        """Read as `retained_old_events` does, but yield the damage of an event instead of raising it."""
         with self.store.read_transaction() as connection:
-            base, listed = (
-                self._reader.start_and_head(connection)[0],
-                self._reader.retained_event_checksums(connection),
-            )
-        stored = self._read_matching_events({}, 0, base.position, None, newest_first=False)
-        return (event for event in stored if listed is None or event.position in listed)
+            base = self._reader.start_and_head(connection)[0]
+            listed = self._reader.retained_event_checksums(connection)
+        if listed is None:
+            yield from self._scan_matching_events({}, 0, base.position, None, newest_first=False)
+            return
+        positions = sorted(listed)
+        for first in range(0, len(positions), PAGE):
+            yield from self.scan_positions(positions[first : first + PAGE])
 
     def read_start_with_events(self) -> LogStartWithEvents | None:
         """Return a partial log's start State and retained old events; None for a log from position 1."""
@@ -335,10 +382,7 @@ class EventLog:
             low, high = (each.position for each in self._reader.start_and_head(connection))
             while low < high:
                 middle = (low + high + 1) // 2
-                time = self._reader.time_at(connection, middle)
-                if time is None:
-                    raise CorruptLog("the event is missing", position=middle)
-                if time <= at:
+                if self._reader.time_up_to(connection, middle) <= at:
                     low = middle
                 else:
                     high = middle - 1
@@ -383,7 +427,7 @@ class EventLog:
             self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
-                if [each.hash for each in self._reader.events_at(connection, [last.position])] == [last.hash]:
+                if self._reader.hash_at(connection, last.position) == last.hash:
                     return outcomes
             if head.damage is not None:
                 raise MarkedAsDamaged(self.stream, head.damage)
@@ -461,9 +505,7 @@ class EventLog:
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """Build the rows that append the batches, and each batch's result or error. Writes nothing."""
         self._load_object_ids(head, batches, connect)
-        pending = PendingAppends(
-            self.stream, head, self._known, _StoredHistory(self._reader, head.id, connect)
-        )
+        pending = PendingAppends(self.stream, head, self._known, _StoredHistory(self, head, connect))
         return pending, [append_or_return_error(pending, batch) for batch in batches]
 
     def _load_object_ids(
@@ -486,7 +528,7 @@ class EventLog:
         self._known.update(pending.new_ids)
         self.seen.advance_head(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
-    def _read_page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
+    def _read_page(self, connection: "Connection", after: int, until: int) -> list[CheckedEvent]:
         """Return the next page of events in a range of positions, at most `PAGE` of them."""
         return (
             [] if after >= until else self._reader.events_between(connection, after, min(until, after + PAGE))
@@ -503,26 +545,40 @@ class EventLog:
                 about.setdefault(position, []).append(named[object_id])
         return about
 
-    def _read_matching_events(
-        self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
+    def _require_intact(
+        self, found: Iterable[CheckedEvent], *, may_skip: bool = False
     ) -> Iterator[StoredEvent]:
+        """Yield the events up to a damaged one, which is raised. See `skipping_damage` for `may_skip`."""
+        for each in found:
+            if isinstance(each, StoredEvent):
+                yield each
+                continue
+            self.store.suspected_damage.add((self.stream, each.position))
+            if not may_skip:
+                raise each
+            skip_or_raise(each)
+
+    def _scan_matching_events(
+        self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
+    ) -> Iterator[CheckedEvent]:
         """Yield the events that match a subject or type filter (empty: all), reading page by page."""
         low, high = min(after, MAX_POSITION), MAX_POSITION if until is None else min(until, MAX_POSITION)
         left = limit
         while left is None or left > 0:
             size = HISTORY_PAGE if left is None else min(HISTORY_PAGE, left)
             with self.store.read_transaction() as connection:
-                page = self._reader.matching_events(
+                page, last = self._reader.matching_events(
                     connection, what, after=low, until=high, size=size, newest_first=newest_first
                 )
             yield from page
-            if len(page) < size:
+            if last is None:
                 return
             if newest_first:
-                high = page[-1].position - 1
+                high = last - 1
             else:
-                low = page[-1].position
-            left = None if left is None else left - size
+                low = last
+            if left is not None:
+                left -= sum(isinstance(each, StoredEvent) for each in page)
 
 
 def before_log_start_error(position: int, begins: int) -> Expired:
@@ -534,18 +590,19 @@ OpenConnection = Callable[[], AbstractContextManager["Connection"]]
 
 
 class _StoredHistory:
-    def __init__(self, reader: "StreamReader", stream_id: int, look: OpenConnection) -> None:
-        self._reader = reader
-        self._stream_id = stream_id
+    def __init__(self, log: EventLog, head: StreamRow, look: OpenConnection) -> None:
+        self._log = log
+        self._head = head
         self._look = look
 
     def find_idempotency_key(self, key: str) -> IdempotentAppend | None:
         with self._look() as connection:
-            return self._reader.find_idempotency_key(connection, self._stream_id, key)
+            return self._log._reader.find_idempotency_key(connection, self._head.id, key)
 
     def events_after(self, after: int) -> Sequence[StoredEvent]:
         with self._look() as connection:
-            return self._reader.events_after(connection, self._stream_id, after)
+            found = self._log._reader.events_between(connection, after, self._head.position)
+        return list(self._log._require_intact(found))
 
 
 def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
@@ -553,11 +610,3 @@ def append_or_return_error(pending: PendingAppends, batch: EventBatch) -> Append
         return pending.append(batch)
     except GangerError as refusal:
         return refusal
-
-
-def _first_missing_position(page: Sequence[StoredEvent], after: int, until: int) -> int | None:
-    """Return the first position missing from a page of consecutive events; None if there is no gap."""
-    size = min(until - after, PAGE)
-    if len(page) == size and page[-1].position == after + size:
-        return None
-    return next((n for n, event in enumerate(page, after + 1) if event.position != n), after + len(page) + 1)

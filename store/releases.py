@@ -35,6 +35,7 @@ FIRST_SCHEMA: Final = "0013"
 
 SCHEMA_RELEASES: Final[dict[str, Release]] = {
     "0013": Release(0, 6, 0),
+    "0014": Release(0, 6, 0),
 }
 """For each migration, the oldest release that still reads, writes, prunes and backs up the store correctly.
 
@@ -43,7 +44,7 @@ After a new index or cache, or a column that may stay empty, that is the release
 EVENT_RELEASES: Final[dict[tuple[str, int], Release]] = {}
 """For each type and version of an event, the first release that has it."""
 
-BEGINNING_RELEASES: Final[dict[int, Release]] = {}
+BEGINNING_RELEASES: Final[dict[int, Release]] = {22: Release(0, 6, 0)}
 """For each format of the State at a log's beginning, the first release that has it."""
 
 THIS_RELEASE: Final = max(

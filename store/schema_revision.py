@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from alembic.config import Config
     from alembic.script import ScriptDirectory
 
-REVISION: Final = "0013"
+REVISION: Final = "0014"
 """The newest migration; a test compares it with what Alembic finds."""
 
 _SCRIPTS = Path(__file__).resolve().parent.parent / "migrations"

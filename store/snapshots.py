@@ -20,6 +20,7 @@ import msgspec
 import zstandard
 from sqlalchemy import Connection, Row, Select, and_, delete, func, insert, select
 
+from ganger.store.damage_marks import read_mark
 from ganger.store.engine import Store
 from ganger.store.errors import StoreError
 from ganger.store.tables import beginnings, events, snapshots, streams
@@ -88,7 +89,7 @@ class Snapshots:
         """Load the newest valid snapshot, optionally at or before a given position.
 
         Invalid snapshots that were skipped are listed in the result's notes, and deleted if the store is
-        writable. Those of another format version share one note.
+        writable. A damaged log keeps them for a salvage. Those of another format version share one note.
         """
         notes: list[str] = []
         bad: list[int] = []
@@ -110,7 +111,8 @@ class Snapshots:
                 elif (outdated := self._outdated_format_note()) not in notes:
                     notes.append(outdated)
                 bad.append(position)
-        if bad and not self._store.read_only:
+            may_delete = bad and not (self._store.read_only or read_mark(connection, self._stream).is_damaged)
+        if may_delete:
             notes += self._try_delete_invalid(stream_id, bad)
         return LoadedSnapshot(snapshot, notes)
 

@@ -2,14 +2,22 @@
 
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, NamedTuple
+from itertools import chain
+from operator import attrgetter, itemgetter
+from typing import Any, Final, NamedTuple
 
-from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
+from sqlalchemy import ColumnElement, Connection, Executable, Select, and_, bindparam, case, func, select
 
-from ganger.store.beginning_rows import read_carried_event_checksums, read_fork_origin, read_log_start
-from ganger.store.beginnings import LogStart
-from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
-from ganger.store.retention.stored_lines import decompress_events
+from ganger.store.beginning_rows import (
+    StoredStart,
+    read_carried_event_checksums,
+    read_fork_origin,
+    read_log_start,
+)
+from ganger.store.chain import EMPTY_HEAD, CheckedEvent, LogHead, StoredEvent
+from ganger.store.damage_marks import DamageMark, read_mark
+from ganger.store.errors import MISSING_EVENT, DamagedEvent
+from ganger.store.row_checks import HASH_BEFORE, Row, RowChecker
 from ganger.store.rows import IdempotentAppend
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
 
@@ -17,43 +25,55 @@ from ganger.store.tables import beginnings, events, idempotency, objects, record
 _EVENTS = select(events.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash).where(
     events.c.stream_id == bindparam("stream_id")
 )
-_IN_ORDER = _EVENTS.order_by(events.c.position)
-_TAIL = _IN_ORDER.where(events.c.position > bindparam("after"))
-_PAGE = _TAIL.where(events.c.position <= bindparam("until"))
-_AT_POSITIONS = _IN_ORDER.where(events.c.position.in_(bindparam("positions", expanding=True)))
+_PAGE = _EVENTS.order_by(events.c.position).where(
+    events.c.position > bindparam("after"), events.c.position <= bindparam("until")
+)
+_SCATTERED = _EVENTS.add_columns(HASH_BEFORE)
+_AT_POSITIONS = _SCATTERED.order_by(events.c.position).where(
+    events.c.position.in_(bindparam("positions", expanding=True))
+)
+_hash_in_row: Final = itemgetter(StoredEvent._fields.index("hash"))
+
+
+class MatchingPage(NamedTuple):
+    """A page of the events of a filter. `last` is the position of its last row; None if no page follows."""
+
+    events: list[CheckedEvent]
+    last: int | None
 
 
 class _PageQueries(NamedTuple):
     """Queries for a page of events that are not adjacent in the log, oldest or newest first."""
 
-    forward: Select[int, str, int, bytes, bytes]
-    backward: Select[int, str, int, bytes, bytes]
+    forward: Executable
+    backward: Executable
 
 
-def _page_queries(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _PageQueries:
+def _page_queries(query: Select[*tuple[Any, ...]], position: ColumnElement[int]) -> _PageQueries:
     """Build forward and backward page queries from `query`, ordered by the indexed `position`."""
     page = query.where(position > bindparam("after"), position <= bindparam("until")).limit(bindparam("size"))
     return _PageQueries(page.order_by(position), page.order_by(position.desc()))
 
 
 _OF_SUBJECT: Final = _page_queries(
-    _EVENTS.join_from(
+    select(subjects.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash, HASH_BEFORE)
+    .join_from(
         objects,
         subjects,
         and_(subjects.c.stream_id == objects.c.stream_id, subjects.c.object_id == objects.c.id),
     )
-    .join(
+    .outerjoin(  # so that a missing event is noticed
         events,
         and_(events.c.stream_id == subjects.c.stream_id, events.c.position == subjects.c.position),
     )
-    .where(objects.c.subject == bindparam("subject")),
+    .where(objects.c.stream_id == bindparam("stream_id"), objects.c.subject == bindparam("subject")),
     subjects.c.position,
 )
 # The type must be in the statement, or the database does not use the partial index.
 _OF_TYPE: Final = _page_queries(
-    _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
+    _SCATTERED.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
 )
-_ANY: Final = _page_queries(_EVENTS, events.c.position)
+_ANY: Final = _page_queries(_SCATTERED, events.c.position)
 _OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
     subjects.c.stream_id == bindparam("stream_id"),
     subjects.c.object_id.in_(bindparam("ids", expanding=True)),
@@ -90,6 +110,7 @@ class StreamReader:
     def __init__(self, stream: str) -> None:
         self._stream = stream
         self._id: int | None = None
+        self._checker = RowChecker(stream)
 
     def stream_id(self, connection: Connection) -> int:
         """The stream's id; 0, which is never used, if there is no such stream yet."""
@@ -115,22 +136,42 @@ class StreamReader:
         """Return the chain hash at `position`; None if it was pruned or does not exist."""
         return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
 
-    def time_at(self, connection: Connection, position: int) -> int | None:
-        """Return the event's time in microseconds; None if the event is missing."""
+    def time_up_to(self, connection: Connection, position: int) -> int:
+        """Return the time of the event at `position` or, if that is missing, of the last one before it."""
         own = events.c.stream_id == self.stream_id(connection)
-        return connection.scalar(select(events.c.at_us).where(own, events.c.position == position))
+        times = select(events.c.at_us).where(own, events.c.position <= position)
+        return connection.scalar(times.order_by(events.c.position.desc()).limit(1)) or 0
 
-    def events_between(self, connection: Connection, after: int, until: int) -> list[StoredEvent]:
-        return _fetch_events(
-            connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until
-        )
+    def events_between(self, connection: Connection, after: int, until: int) -> list[CheckedEvent]:
+        """Return what is at each position of a range, except at those that are not in the log."""
+        rows = _fetch_rows(connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until)
+        hashes_before = chain([self.hash_at(connection, after)], map(_hash_in_row, rows))
+        found = self._checker.check(connection, zip(rows, hashes_before, strict=False))
+        return self._with_missing_events(connection, found, range(after + 1, until + 1))
 
-    def events_after(self, connection: Connection, stream_id: int, after: int) -> list[StoredEvent]:
-        return _fetch_events(connection, _TAIL, stream_id=stream_id, after=after)
-
-    def events_at(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
+    def events_at(self, connection: Connection, positions: Sequence[int]) -> list[CheckedEvent]:
+        """Return what is at each of these distinct positions, except at those that are not in the log."""
         stream_id = self.stream_id(connection)
-        return _fetch_events(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
+        rows = _fetch_rows(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
+        return self._with_missing_events(connection, self._check_scattered(connection, rows), positions)
+
+    def _check_scattered(self, connection: Connection, rows: Sequence[Row]) -> list[CheckedEvent]:
+        return self._checker.check(connection, ((row[:-1], row[-1]) for row in rows))
+
+    def _with_missing_events(
+        self, connection: Connection, found: list[CheckedEvent], wanted: Sequence[int]
+    ) -> list[CheckedEvent]:
+        if len(found) == len(wanted):
+            return found
+        begins, head = (each.position for each in self.start_and_head(connection))
+        absent = set(wanted).difference(each.position for each in found)
+        carried = self.retained_event_checksums(connection) if min(absent) <= begins else None
+        found += (
+            DamagedEvent(self._stream, position, MISSING_EVENT)
+            for position in absent
+            if begins < position <= head or position in (carried or ())
+        )
+        return sorted(found, key=attrgetter("position"))
 
     def matching_events(
         self,
@@ -141,11 +182,13 @@ class StreamReader:
         until: int,
         size: int,
         newest_first: bool,
-    ) -> list[StoredEvent]:
+    ) -> MatchingPage:
         """Return one page of the events that match a subject or type filter; an empty filter matches all."""
         query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
-        return _fetch_events(connection, query.backward if newest_first else query.forward, **what, **bounds)
+        rows = _fetch_rows(connection, query.backward if newest_first else query.forward, **what, **bounds)
+        last = rows[-1][0] if len(rows) == size else None
+        return MatchingPage(self._check_scattered(connection, rows), last)
 
     def positions_and_object_ids(
         self, connection: Connection, ids: Iterable[int], after: int, until: int
@@ -199,9 +242,11 @@ class StreamReader:
     def is_fork(self, connection: Connection) -> bool:
         return read_fork_origin(connection, self._stream) is not None
 
-    def read_start(self, connection: Connection) -> LogStart | None:
-        found = read_log_start(connection, self._stream)
-        return None if found is None else found[0]
+    def read_start(self, connection: Connection) -> StoredStart | None:
+        return read_log_start(connection, self._stream)
+
+    def read_damage_mark(self, connection: Connection) -> DamageMark:
+        return read_mark(connection, self._stream)
 
     def retained_event_checksums(self, connection: Connection) -> dict[int, int] | None:
         return read_carried_event_checksums(connection, self._stream)
@@ -212,15 +257,9 @@ class StreamReader:
         return connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
 
 
-def _fetch_events(
-    connection: Connection, query: Select[int, str, int, bytes, bytes], **parameters: object
-) -> list[StoredEvent]:
-    """Run a query, and return its events with their lines decompressed.
-
-    The time to read a log depends on the work per row. So events are made from the driver's tuples, without
-    SQLAlchemy's rows.
-    """
+def _fetch_rows(connection: Connection, query: Executable, **parameters: object) -> Sequence[Row]:
+    """Run a query, and return the driver's tuples. SQLAlchemy's rows would slow down each read of a log."""
     result = connection.execute(query, parameters)
     rows = result.cursor.fetchall()
     result.close()
-    return decompress_events(rows)
+    return rows

@@ -40,7 +40,9 @@ streams = Table(
     Column("lease_holder", Text),  # the process whose worker is active on the stream
     Column("settled", BigInteger, nullable=False, server_default="0"),  # see store.leases.release
     Column("forgotten", BigInteger, nullable=False, server_default="0"),  # how many of `objects` were pruned
-    Column("damage", Text),  # what is wrong with the log, see store.damage
+    Column("damage", Text),  # why the log refuses writes; see store.damage_marks, also for the next two
+    Column("found_damage", Text),
+    Column("removed_damage", Text),
     UniqueConstraint("name", name="uq_streams_name"),
 )
 
@@ -164,6 +166,7 @@ beginnings = Table(
     Column("line", LargeBinary, nullable=False),  # the state, see store.beginnings
     # Of a pruned stream, see store.beginning_rows.read_carried_event_checksums.
     Column("carried", LargeBinary),
+    Column("line_hash", LargeBinary),  # of the state alone; null if 0.5.0 or an older release wrote the row
 )
 
 origins = Table(

@@ -17,6 +17,7 @@ from prometheus_client.registry import Collector
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.domain.errors import CorruptLog
 from ganger.domain.log.events import Event, GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
@@ -151,7 +152,7 @@ class _QueueCollector(Collector):
             name = cluster.log.stream
             with cluster.lock:
                 if self._refresh:
-                    with suppress(StoreError):  # `/readyz` reports that the store is away
+                    with suppress(StoreError, CorruptLog):  # `/readyz` and `DamageMetrics` report these
                         cluster.refresh()
                 state = cluster.state
                 waiting = _queued_counts_by_state(state, cluster.clock.now())
@@ -239,15 +240,19 @@ class DamageMetrics(Collector):
         damaged = GaugeMetricFamily(
             "ganger_log_damaged", "1 if the log was found damaged", labels=["cluster"]
         )
+        stopped = GaugeMetricFamily(
+            "ganger_log_refuses_writes", "1 if the present state may rest on that damage", labels=["cluster"]
+        )
         unverified = GaugeMetricFamily(
             "ganger_log_unverified_events",
             "Old events that this process has yet to verify",
             labels=["cluster"],
         )
         counts = self._verifier.count_unverified_events()
-        messages = self._verifier.describe_damaged_logs()
-        for name in sorted({*counts, *messages}):
-            damaged.add_metric([name], name in messages)
+        marks = self._verifier.marks_of_damaged_logs()
+        for name in sorted({*counts, *marks}):
+            damaged.add_metric([name], name in marks)
+            stopped.add_metric([name], name in marks and marks[name].harm is not None)
         for name, count in counts.items():
             unverified.add_metric([name], count)
-        yield from (damaged, unverified)
+        yield from (damaged, stopped, unverified)

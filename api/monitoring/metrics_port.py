@@ -58,7 +58,7 @@ def metrics_app(
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
     def readiness_problems(figures: RecorderStats, now_s: float) -> list[str]:
-        if verifier is not None and (damage := verifier.describe_damaged_logs().get(cluster)):
+        if verifier is not None and (damage := verifier.describe_stopped_logs().get(cluster)):
             return [damage]
         obstacle = None if scheduler is None else scheduler.obstacle()
         blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]

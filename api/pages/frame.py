@@ -136,7 +136,7 @@ class PageFrame:
 
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
-        self._record = None if state.observed is None else cluster.log
+        self._log, self._state = cluster.log, state
         self.sees_all = user_access_of(request).sees_all
         self.position = state.position
         self.moment = Moment(state.position, now)
@@ -172,7 +172,7 @@ class PageFrame:
         object.
         """
         if self._values["at"] is None and not self._values["is_saved"]:
-            followed = subjects if self._record is None else WHOLE_CLUSTER
+            followed = subjects if self._state.observed is None else WHOLE_CLUSTER
             self._values["stream"] = self.now.event_stream_url(followed, after=self.position)
 
     def set_search_text(self, name: str) -> None:
@@ -201,7 +201,7 @@ class PageFrame:
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
     def render(self, template: str, **values: object) -> Response:
-        gaps = () if self._record is None else describe_gaps_at(self._record, self.moment.now)
+        gaps = describe_gaps_at(self._log, self.moment.now, self._state)
         return html_response(
             template, self._values | redact_page_values(self._request, {**values, "gaps": gaps})
         )

@@ -30,10 +30,11 @@ async def livez(request: Request, clusters: AllClusters) -> Response:
 @router.get("/readyz", summary="Readiness", response_class=PlainTextResponse)
 @router.get("/healthz", summary="The same", response_class=PlainTextResponse)
 async def readyz(request: Request, clusters: AllClusters) -> Response:
-    """`ok`, or 503 and the errors: of the store, of damaged logs, and of workers that have ended or pause."""
+    """`ok`, or 503 and the errors: of the store, of logs that refuse writes, and of stopped workers."""
     failed = _ended_worker_errors(clusters)
-    damaged = clusters.verifier.describe_damaged_logs()
-    failed += [f"[-]{message}" for name, message in damaged.items() if clusters.get_if_open(name)]
+    if not clusters.store.read_only:  # a read-only server is where people ask why nothing is bound
+        stopped = clusters.verifier.describe_stopped_logs()
+        failed += [f"[-]{message}" for name, message in stopped.items() if clusters.get_if_open(name)]
     if clusters.workers is not None:
         paused = clusters.workers.paused.copy()
         failed += [f"[-]{describe_worker(name)} pauses: {error}" for name, error in paused.items()]

@@ -176,6 +176,15 @@ class State:
             "failures": self.gpu.failures,
         }
 
+    def needed_positions(self) -> set[int]:
+        """Return the positions of the events that this State only points to, and that a writer can read.
+
+        These have the manifests of its objects, and the deletions of the nodes that still have Pods.
+        """
+        kinds = (self.pods, self.groups, self.composites, self.node_records, *self.other_objects.values())
+        manifests = {record.manifest for records in kinds for record in records.values()}
+        return (manifests | {since.position for since in self.absent.values()}) - {0}
+
     def stored_kinds(self) -> list[str]:
         """Return the sorted kinds of `other_objects` that have objects, or whose lack of objects is a fact.
 

@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'A scheduler of {{ $labels.cluster }} cannot bind: {{ $labels.reason }}. Its /readyz has the error.'
-      # The log refuses writes. `ganger log verify` names the damaged event, and the way out.
+      # If `ganger_log_refuses_writes` is 1, no Pod is bound. `ganger log verify` names the damaged event, and the way out.
       - alert: GangerLogDamaged
         expr: max by (cluster) (ganger_log_damaged) == 1
         labels: {severity: critical}

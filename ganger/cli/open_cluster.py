@@ -5,13 +5,16 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ganger.cli.console import print_note, progress_bar
+import click
+
+from ganger.cli.console import print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
 from ganger.store.catalog import stream_names
+from ganger.store.damage import mark_suspected_damage, remember_damage
 from ganger.store.engine import Store, is_current_and_writable, open_store
-from ganger.store.errors import StoreError, StoreMissing
+from ganger.store.errors import DamagedEvent, StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
@@ -24,13 +27,22 @@ def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterat
     Raises StoreMissing, and CannotDo if it has no events.
     """
     with open_configured_store(settings, create=False, writable=writable) as store:
-        cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
+        cluster = Cluster.open(
+            store, settings.cluster, clock=SystemClock(), for_the_past=_asks_about_the_past()
+        )
+        cluster.refresh_if_empty()
         if cluster.state.position == 0:
             raise _no_such_cluster_error(store, settings.cluster)
         if cluster.state.observed is not None and cluster.log.last_recorder_commit_time() is None:
             cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
         _print_cluster_notes(cluster)
+
+
+def _asks_about_the_past() -> bool:
+    """Return whether the running command has `--at` or `--until`, and so needs no present state."""
+    command = click.get_current_context(silent=True)
+    return command is not None and any(command.params.get(name) for name in ("at", "until"))
 
 
 @contextmanager
@@ -83,6 +95,7 @@ def open_configured_store(
 ) -> Iterator[Store]:
     """Open the store; `create` makes a missing one. Read-only without `create` or `writable`.
 
+    Damage that the command reads is marked in the end.
     Raises StoreError, and CannotDo if the command was pointed at files or a live cluster instead of a store.
     """
     if settings.observed is not None:
@@ -90,6 +103,12 @@ def open_configured_store(
     store = open_store(settings.store, create=create, durable=durable, read_only=not (create or writable))
     try:
         yield store
+        for name, mark in mark_suspected_damage(store).items():
+            if mark.is_damaged:
+                warn(mark.describe(name))
+    except DamagedEvent as damage:
+        with remember_damage(EventLog(store, damage.stream)):
+            raise
     finally:
         store.close()
 

@@ -80,8 +80,8 @@ def serve_metrics(
     from ganger.store.background_verifier import BackgroundVerifier
     from ganger.store.health import HealthChecker
 
-    verifier = BackgroundVerifier(cluster.log.store)  # not started: it only reports the marks of damage
-    verifier.add_log(cluster.log, until=0)
+    verifier = BackgroundVerifier(cluster.log.store)
+    verifier.add_log(cluster.log, until=0)  # it only marks the damage that this process reads
     app = metrics_app(
         cluster.log.stream,
         follower.progress,
@@ -90,7 +90,9 @@ def serve_metrics(
         names_namespaces=names_namespaces,
         verifier=verifier,
     )
+    verifier.start()
     with (
+        closing(verifier),
         open_listener(host, port) as listener,
         closing(HealthChecker(verifier.refresh_marks)),
         serve_in_thread(app, listener),

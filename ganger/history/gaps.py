@@ -1,6 +1,6 @@
-"""Notes about the gaps of a record: the times in which a recorder did not watch."""
+"""Notes about what a log lacks: the times in which a recorder did not watch, and damaged events."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -11,8 +11,11 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
+from ganger.domain.state.state import State
 from ganger.record.logged_gaps import LoggedGap, read_gaps_split_by_kind
+from ganger.store.errors import describe_harmful_damage
 from ganger.store.log import EventLog
+from ganger.store.skipped_damage import skipping_damage
 
 OVERDUE_US: Final = 30 * SECOND
 """The time without a commit after which a recorder counts as down: three heartbeats."""
@@ -32,18 +35,47 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
 
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
     """Return notes on recording gaps in a period. Skips the last second, as every recording ends in a gap."""
-    gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
+    with skipping_damage() as skipped:
+        gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
     notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MAX_GAP_NOTES]]
     if len(gaps) > MAX_GAP_NOTES:
         notes.append(f"The record has {count_noun(len(gaps) - MAX_GAP_NOTES, 'more gap')} in this time.")
+    if skipped:
+        notes.append(f"The gaps of the record may be wrong: {_describe_skipped_events(skipped)}.")
     return notes
 
 
-def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
+def describe_gaps_at(log: EventLog, at: int, state: State | None = None) -> tuple[str, ...]:
+    """Say why an answer about a time may be out of date: damage that stops all writes, or gaps of a record.
+
+    `state` is that of the answer, if it is known. In a block of `skipping_damage`, this also names the events
+    that the answer has left out so far.
+    """
+    harm = log.read_harm()
+    if harm and (log.position_at(at) if state is None else state.position) < log.head().position:
+        harm = None  # writes went on at that time
+    sentences = [describe_harmful_damage(log.stream, harm)] if harm else []
+    with skipping_damage() as skipped:
+        if state is None or state.observed is not None:
+            sentences += _describe_recording_gaps(log, at, expects_commits=not harm)
+    if skipped:
+        sentences.append(_describe_skipped_events(skipped))
+    return tuple(sentences)
+
+
+def _describe_skipped_events(positions: Collection[int]) -> str:
+    if len(positions) == 1:
+        events = f"the damaged event at position {min(positions)}"
+    else:
+        events = f"{len(positions)} damaged events from position {min(positions)} on"
+    return f"this answer lacks {events}; `ganger log verify` names the way out"
+
+
+def _describe_recording_gaps(log: EventLog, at: int, *, expects_commits: bool) -> tuple[str, ...]:
     """Describe each recording gap that covers a time, including a recorder that has silently stopped."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
-    last = log.last_recorder_commit_time()
+    last = log.last_recorder_commit_time() if expects_commits else None
     if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
         return sentences
     return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)

@@ -41,6 +41,7 @@ from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods
 from ganger.history.lives import log_subject_of_job
 from ganger.history.preemptors import find_preemptor
 from ganger.history.recent_versions import is_dump
+from ganger.history.times.moments import log_start_time
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
@@ -213,7 +214,7 @@ class _StopReader:
             return False
         if self._state.observed is None:
             return True
-        if not start.position and created + SECOND <= self._cluster.event(1).at:
+        if not start.position and created + SECOND <= (log_start_time(self._cluster.log) or 0):
             return False
         gaps = (each.gap for each in gaps_between(log, created + SECOND, self._state.at))
         return not any(gap.lost and POD.plural in gap.kinds for gap in gaps)

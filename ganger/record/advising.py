@@ -15,6 +15,7 @@ from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.record.gaps import MIN_GAP_US, GapTracker
 from ganger.record.obstacles import Obstacle
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
@@ -83,7 +84,8 @@ class RecorderAdvice:
             self._adviser.pause()
             return []
         try:
-            return self._adviser.compute_new_advice()
+            with skipping_damage():
+                return self._adviser.compute_new_advice()
         except Exception as error:  # noqa: BLE001 — what is not recorded is lost for ever
             log.warning("advice has failed and pauses for a minute; recording goes on: %r", error)
             self._paused_until = now + PAUSE_AFTER_ERROR_US

@@ -8,6 +8,7 @@ from ganger.domain.log.events import CLUSTER, NotWatched
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
+from ganger.store.skipped_damage import skipping_damage
 
 
 class LoggedGap(NamedTuple):
@@ -18,9 +19,14 @@ class LoggedGap(NamedTuple):
 
 
 def read_gaps_split_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
-    """Return the watch gaps logged up to position `until`, one per kind, sorted by start time."""
+    """Return the watch gaps logged up to position `until`, one per kind, sorted by start time.
+
+    A damaged event is left out: every answer about a record, and each start of a recorder, reads them all.
+    """
+    with skipping_damage():
+        events = list(log.history(CLUSTER, until=until))
     gaps: dict[tuple[int, str], LoggedGap] = {}
-    for stored in log.history(CLUSTER, until=until):
+    for stored in events:
         fact = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched):
             for kind in fact.kinds:

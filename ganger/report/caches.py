@@ -12,7 +12,7 @@ from ganger.domain.errors import Expired, GangerError
 from ganger.history.timeline import cache_first_moment
 from ganger.report.cache_fold import CacheFold, report_cache_of, snapshot_spacing, snapshots_of
 from ganger.store.catalog import stream_summaries
-from ganger.store.damage import require_no_damage_mark
+from ganger.store.damage import remember_damage, require_no_harm
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.report_cache import BlockLost
@@ -47,8 +47,9 @@ def build_caches(
     CorruptLog, Expired and StoreError.
     """
     cluster = _open_without_state(store, name)
-    fold = _resume_and_mend(cluster, lambda: False, progress)
-    fold.advance(cluster, progress=progress)
+    with remember_damage(cluster.log):
+        fold = _resume_and_mend(cluster, lambda: False, progress)
+        fold.advance(cluster, progress=progress)
     if fold.may_save:
         fold.cache.delete_unused_blocks()
         cache_first_moment(cluster)
@@ -57,7 +58,7 @@ def build_caches(
 
 def _open_without_state(store: Store, name: str) -> Cluster:
     events, snapshots, samples = open_log(store, name)
-    require_no_damage_mark(events)  # a salvage needs the snapshots from before the damage
+    require_no_harm(events)
     return Cluster(events, snapshots, clock=VirtualClock(0), samples=samples, is_lazy=True)
 
 
@@ -67,6 +68,8 @@ def _resume_and_mend(
     progress: Callable[[int, int], None] = lambda _done, _total: None,
 ) -> CacheFold:
     """Return the fold at a position up to which no cache lacks anything."""
+    if cluster.log.read_damage_mark().is_damaged:  # it cannot be folded again, and a salvage needs snapshots
+        return CacheFold.resume(cluster)
     had_invalid_snapshots = snapshots_of(cluster.log).delete_invalid(stop)
     fold = CacheFold.resume(cluster)
     if fold.position == fold.cache.begins:
@@ -181,8 +184,9 @@ class _CacheFiller:
         if is_checked and cache.log.head().position - cache.position() < MAX_LAG_EVENTS:
             return None
         cluster = _open_without_state(self._store, name)
-        fold = CacheFold.resume(cluster) if is_checked else _resume_and_mend(cluster, pace)
-        fold.advance(cluster, lambda: pace() or not fold.may_save)
+        with remember_damage(cluster.log):
+            fold = CacheFold.resume(cluster) if is_checked else _resume_and_mend(cluster, pace)
+            fold.advance(cluster, lambda: pace() or not fold.may_save)
         if not fold.may_save:
             return cluster.notes[-1]
         if not is_checked and not pace():

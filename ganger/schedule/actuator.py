@@ -12,6 +12,7 @@ from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -87,6 +88,7 @@ def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
 def latest_decision_event_for_pod(
     cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]
 ) -> Event | None:
-    """Return the Pod's newest PodAssumed or PodEvicted event, as `kind` selects; None if it was pruned."""
+    """Return the Pod's newest PodAssumed or PodEvicted event; None if it was pruned or is damaged."""
     history = cluster.log.history(pod.subject, newest_first=True)
-    return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)
+    with skipping_damage():
+        return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

@@ -19,6 +19,7 @@ from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
 from ganger.history.lookup.deleted import first_job_deletion_event, position_before_deletion
 from ganger.history.stops import stops_of_job
 from ganger.history.wait import summarize_wait
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
@@ -66,7 +67,10 @@ def why(
         waits = isinstance(record, Pod | Group) and queue_entity_of(state, record) is not None
         return level > 1 or (waits and budget is not None)
 
-    with _state_and_time_to_answer(cluster, position, now, is_slow_to_answer) as (state, at):
+    with (
+        skipping_damage(),
+        _state_and_time_to_answer(cluster, position, now, is_slow_to_answer) as (state, at),
+    ):
         concluded = _object_conclusions(PastCluster(cluster, state, at), kind, key, level, budget)
         return _build_explanation(cluster, state, at, concluded, sees)
 
@@ -85,7 +89,10 @@ def why_job(
 
     The other arguments are those of `why`.
     """
-    with _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at):
+    with (
+        skipping_damage(),
+        _state_and_time_to_answer(cluster, position, now, lambda state: True) as (state, at),
+    ):
         return _build_explanation(
             cluster, state, at, job_conclusions(Case(cluster, state, at, ref, level), budget), sees
         )
@@ -138,12 +145,10 @@ def _build_explanation(
     cluster: Cluster, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
     audience = Audience(concluded.analysis.object.namespace or "", sees)
+    gaps = describe_gaps_at(cluster.log, now, state)
     if state.observed is None:
-        return build_explanation(concluded, audience)
-    gaps, rules = (
-        describe_gaps_at(cluster.log, now),
-        AppliedRules.from_cluster_version(state.observed.version),
-    )
+        return build_explanation(concluded, audience, not_watched=gaps)
+    rules = AppliedRules.from_cluster_version(state.observed.version)
     return build_explanation(concluded, audience, not_watched=gaps, rules=rules)
 
 

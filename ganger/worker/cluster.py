@@ -15,6 +15,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.upcasters import encode_event_for_append
 from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.errors import DamageFound
 from ganger.store.log import EventLog
 from ganger.worker.atomic_commit import AdmittedRequest, CannotFold, CommittingLog
 from ganger.worker.clocks import Clock
@@ -65,19 +66,31 @@ class Cluster(CommittingLog, ObjectViews):
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
         verify: bool = False,
+        for_the_past: bool = False,
+        progress: Callable[[int], None] | None = None,
     ) -> "Cluster":
         """Open the named cluster in a store, with its State at the end of its log.
 
-        With `verify`, the log's hash chain is checked first. Raises CorruptLog with the position.
+        Raises DamageFound if an event that must be folded is damaged. With `for_the_past`, the State ends
+        before that event instead, and `refresh` raises the damage. With `verify`, the whole log is checked
+        first, and damage on which the present state does not rest becomes a note.
         """
-        log, snapshots, samples = open_log(store, name)
-        if verify:
-            from ganger.store.damage import remember_damage
-            from ganger.store.verify import verify_log as verify_chain
+        from ganger.store.damage import mark_damage_in, remember_damage
 
+        log, snapshots, samples = open_log(store, name)
+        cluster = cls(log, snapshots, clock=clock, new_uid=new_uid, samples=samples, is_lazy=True)
+        if verify and (mark := mark_damage_in(log)).is_damaged:
+            if mark.harm:
+                raise DamageFound(mark.describe(name), mark.first_position)
+            cluster.notes.append(mark.describe(name))
+        try:
             with remember_damage(log):
-                verify_chain(log)
-        return cls(log, snapshots, clock=clock, new_uid=new_uid, samples=samples)
+                cluster.load_state(progress)
+        except DamageFound as damage:
+            if not for_the_past or (damage.position or 0) <= log.position_before_start():
+                raise
+            cluster.end_state_before(damage)
+        return cluster
 
     def apply(
         self,

@@ -5,6 +5,7 @@ dropped, and computed again from a snapshot and the log when it is next read. Sn
 """
 
 from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from ganger.domain.errors import CorruptLog, Expired
@@ -14,7 +15,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead
-from ganger.store.errors import StoreError, StoreWentBack
+from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import EventLog, before_log_start_error
 from ganger.worker.clocks import Clock
@@ -73,13 +74,19 @@ class FoldedLog:
         """The head before the store went back, until the log has a gap for it."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
+        self._damage_after_state: DamageFound | None = None
         self._is_snapshot_due = False
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
         self._state: State | None = None
         self._reload_position = log.head().position
         """While the State is dropped: the log position for which it will be computed again."""
         if not is_lazy:
-            self.clock.advance_to(self.state.at)
+            self.load_state()
+
+    def load_state(self, progress: Callable[[int], None] | None = None) -> None:
+        """Fold the State now. `progress` gets a position from time to time, and may raise to end the fold."""
+        self._state = self._state_at_or_after(self._reload_position, progress)
+        self.clock.advance_to(self._state.at)
 
     def listen(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
         """Call `listener` with the State and the new events each time there are new events."""
@@ -128,8 +135,20 @@ class FoldedLog:
                     raise
                 self.reload_after_store_rollback()
                 return []
+            except DamagedEvent as error:
+                known = self._damage_after_state
+                if known is not None and known.position == error.position:
+                    raise DamageFound(str(known), known.position) from error
+                raise
             self._fold_and_publish(events)
             return events
+
+    def end_state_before(self, damage: DamageFound) -> None:
+        """Make the State that of the last intact position, so that questions about the past can be asked."""
+        assert damage.position is not None
+        self._damage_after_state = damage
+        self._drop_state(damage.position - 1)
+        self.load_state()
 
     def reload_after_store_rollback(self) -> None:
         """If the store was rolled back, rebuild the State from the log as it is now. Raises StoreError.
@@ -224,19 +243,19 @@ class FoldedLog:
             self.log.head()  # raises if `stored` belongs to another history than `state`
             if stored is not None:
                 self._snapshots.save(state.position, stored.hash, encode_state(state))
-        except StoreError as error:
+        except (StoreError, DamagedEvent) as error:
             self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
 
-    def _state_at_or_after(self, position: int) -> State:
+    def _state_at_or_after(self, position: int, progress: Callable[[int], None] | None = None) -> State:
         """The State at `position`, or at the beginning of the log if that is later."""
         while True:
             try:
-                return self._fold_from_snapshot(position)
+                return self._fold_from_snapshot(position, progress)
             except Expired:
                 position = max(position, self.log.position_before_start())
                 self.jumps += 1
 
-    def _fold_from_snapshot(self, position: int) -> State:
+    def _fold_from_snapshot(self, position: int, progress: Callable[[int], None] | None = None) -> State:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
         state = self._load_snapshot_up_to(position)
         if state.position > position:
@@ -244,7 +263,11 @@ class FoldedLog:
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
-            fold(state, sample_while_folding(state, self.read_events(state.position, waypoint), counted))
+            events = sample_while_folding(state, self.read_events(state.position, waypoint), counted)
+            while state.position + WAYPOINT_EVERY < waypoint and progress is not None:
+                progress(state.position)
+                fold(state, islice(events, WAYPOINT_EVERY))
+            fold(state, events)
             self.save_snapshot(state)
             self.past_totals.save_samples(counted)
         return fold(state, self.read_events(state.position, position))

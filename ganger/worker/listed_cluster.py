@@ -59,6 +59,9 @@ class UnwrittenLog(EventLog):
     def last_recorder_commit_time(self) -> int | None:
         return None
 
+    def read_harm(self) -> str | None:
+        return None
+
     def head_before_start(self) -> LogHead:
         return EMPTY_HEAD
 

@@ -11,7 +11,6 @@ from ganger.store.log import EventLog
 from ganger.store.prepared_snapshots import load_snapshot_to_continue, save_prepared_snapshot
 from ganger.store.retention.pruning import OLD_SPACING
 from ganger.store.snapshots import Snapshot
-from ganger.store.verify import verify_up_to
 from ganger.worker.folded_log import first_state
 
 
@@ -22,17 +21,16 @@ def prepare_snapshots(log: EventLog, progress: Callable[[int, int], None]) -> in
     """
     newest = load_snapshot_to_continue(log.store, log.stream)
     state = first_state(log) if newest is None else decode_state(newest.body)
-    with closing(log.store.open_writable_twin()) as writable:
+    with remember_damage(log), closing(log.store.open_writable_twin()) as writable:
         while state.position < (head := log.head().position):
             until = min(state.position + OLD_SPACING, head)
             with log.consistent_view() as now:
                 if state.position < now.position_before_start():  # the log was pruned meanwhile
                     state = first_state(now)
                     continue
-                with remember_damage(now):
-                    last = verify_up_to(now, until, after=state.position)
                 stored = now.read(state.position, until)
                 state = fold(state, (EVENT_READER.decode_event(each.type, each.line) for each in stored))
+                (last,) = now.events_at_positions([until])
             save_prepared_snapshot(writable, log.stream, Snapshot(until, last.hash, encode_state(state)))
             progress(until, head)
             if until == head:  # a busy log always has a few more events

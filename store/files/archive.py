@@ -124,7 +124,7 @@ def head_and_export_lines(
         yield from format_start_lines(start)
         checker = ChainChecker(first)
         for event in log.read(first.position, last.position):
-            checker.check(event)
+            checker.check_order_of_line(event.line, event.hash)
             yield format_event_line(event.hash, event.line)
             if progress is not None and event.position % PROGRESS_INTERVAL == 0:
                 progress(event.position)

@@ -4,7 +4,7 @@ A backup is JSON lines, compressed with zstd:
 
 - a header: `format` (`ganger-backup`), `version`, and the numbers of `clusters` and of `events`;
 - for each cluster, a line with its `name`, the `epoch` of its lease, `origin` if it is a fork, the number of
-  its `keys`, and in `recorder` what a recorder needs to resume;
+  its `keys`, in `recorder` what a recorder needs to resume, and the `removed_damage` of prunes and salvages;
 - then its log, as a `ganger-log` file (docs/reference/log-format.md);
 - then a line for each idempotency key: `key`, the positions `first` and `last` of its batch, and the `digest`
   of what was asked;
@@ -30,6 +30,7 @@ from ganger.store.beginnings import LogStartWithEvents
 from ganger.store.catalog import stream_names
 from ganger.store.chain import LogHead
 from ganger.store.damage import remember_damage
+from ganger.store.damage_marks import Damage, join_adjacent, read_mark, write_removed_damage
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
@@ -69,7 +70,7 @@ class BackedUpCluster(NamedTuple):
 class IntactPart(NamedTuple):
     """The part of a damaged log from `start`, or else from its own start, up to `until`; nothing for 0."""
 
-    first_damage: int
+    damage: tuple[Damage, ...]
     start: LogStartWithEvents | None
     until: int
 
@@ -107,6 +108,7 @@ class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     name: str
     origin: ForkOrigin | None
     recorder: list[_RecorderPage] = []
+    removed_damage: tuple[Damage, ...] = ()
 
 
 class _IdempotencyKeyLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,6 +142,7 @@ class _StreamHead(NamedTuple):
     epoch: int
     start: LogStartWithEvents | None = None  # of a salvaged log
     lacks_end: bool = False
+    damage: tuple[Damage, ...] = ()  # that a salvage leaves out
 
 
 def write_backup(
@@ -160,7 +163,9 @@ def write_backup(
 def _limit_to_part(stream: _StreamHead, part: IntactPart | None) -> _StreamHead:
     if part is None:
         return stream
-    return stream._replace(start=part.start, position=part.until, lacks_end=part.start is None)
+    return stream._replace(
+        start=part.start, position=part.until, lacks_end=part.start is None, damage=part.damage
+    )
 
 
 def _write_clusters(
@@ -228,6 +233,7 @@ def restore_backup(
             )
             _write_idempotency_keys(connection, row.id, keys)
             _write_recorder_pages(connection, row.id, cluster.recorder)
+            write_removed_damage(connection, cluster.name, cluster.removed_damage)
             lease = update(streams).where(streams.c.id == row.id)
             connection.execute(lease.values(lease_epoch=cluster.epoch + RESTORE_EPOCH_OFFSET))
             saved.append(BackedUpCluster(cluster.name, LogHead(row.position, row.hash, row.at_us)))
@@ -299,6 +305,7 @@ def _read_cluster_header(connection: Connection, stream: _StreamHead, ends: dict
         recorder=[
             _RecorderPage(at=row.at_us, body=row.body, number=row.number) for row in connection.execute(pages)
         ],
+        removed_damage=join_adjacent([*read_mark(connection, stream.name).removed, *stream.damage]),
     )
 
 

@@ -7,9 +7,11 @@ one.
 """
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Final, TypeVar
 
-from sqlalchemy import Column, Connection, bindparam, delete, exists, func, select, update
+import msgspec
+from sqlalchemy import Column, Connection, delete, exists, func, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
@@ -17,9 +19,12 @@ from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_carried_event_checksums, write_log_start
 from ganger.store.beginnings import LogStart, event_checksum
 from ganger.store.brief_lock import lock_stream_briefly
+from ganger.store.damage_marks import Damage, mark_damage_as_removed
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
 from ganger.store.report_cache import CacheUpdate, replace_checkpoint
+from ganger.store.retention.stored_lines import decompress_line
+from ganger.store.subject_index import delete_index_entries
 from ganger.store.tables import (
     beginnings,
     events,
@@ -47,11 +52,13 @@ def move_log_start(
     carried: Sequence[int],
     *,
     expected: int,
+    damage: Sequence[Damage] = (),
     report_cache: CacheUpdate | None = None,
 ) -> None:
     """Advance the log's start, retaining the older events at the sorted positions in `carried`.
 
     `report_cache` is that of the shorter log, and takes effect in the same transaction. None drops the cache.
+    So does the record of the removed `damage`.
     Raises StoreLocked, and changes nothing, if another process has moved the start away from `expected`.
     """
     start_hash, checksums = chained_hash(GENESIS, start.line), {}
@@ -68,10 +75,13 @@ def move_log_start(
             raise CorruptLog("the event is missing", position=min(set(carried) - set(checksums)))
         connection.execute(delete(beginnings).where(own))
         write_log_start(connection, stream_id, start, start_hash, checksums)
+        mark_damage_as_removed(connection, log.stream, start.head.position, damage)
         replace_checkpoint(connection, stream_id, report_cache)
 
 
-def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
+def delete_pruned_rows(
+    log: EventLog, progress: Progress | None = None, *, damage: Sequence[Damage] = ()
+) -> None:
     """Delete the rows left over from before the log's new start, and thin out its old snapshots."""
     with log.consistent_view() as now, now.store.read_transaction() as connection:
         stream_id = connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
@@ -80,6 +90,9 @@ def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
     if carried is not None:
         rows.delete_old_rows_of_table(idempotency.c.key, position=idempotency.c.last)
         rows.delete_old_rows_of_table(samples.c.position, position=samples.c.position)
+        damaged = [position for each in damage for position in each.positions if position not in carried]
+        for first in range(0, len(damaged), PAGE):
+            rows.delete_events(damaged[first : first + PAGE], trusts_lines=False)
         for page in rows.event_position_pages():
             rows.delete_events([position for position in page if position not in carried])
             if progress is not None:
@@ -114,29 +127,50 @@ class _OldRows:
             with lock_stream_briefly(self._log) as connection:
                 self._delete_by_keys(connection, key, page)
 
-    def delete_events(self, positions: Sequence[int]) -> None:
+    def delete_events(self, positions: Sequence[int], *, trusts_lines: bool = True) -> None:
         """Delete events, their entries in the index by subject, and the objects that no other event names."""
         if not positions:
             return
-        entries = [
-            (subject, event.position)
-            for event in self._log.events_at_positions(positions)
-            for subject in decode_line(event.line).subjects
-        ]
+        entries = self._entries_in_lines(positions) if trusts_lines else None
+        if entries is None:
+            entries = self._entries_in_index(positions)
         named = sorted({subject for subject, _ in entries})
-        entry = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
         with lock_stream_briefly(self._log) as connection:
             self._delete_by_keys(connection, events.c.position, positions)
             ids = self._log.store.backend.object_ids_by_subject(connection, self._id, named)
-            keys = [
-                {"stream_id": self._id, "object_id": ids[subject], "position": position}
-                for subject, position in entries
-                if subject in ids  # else another sweep was faster
-            ]
-            if keys:
-                connection.execute(entry, keys)
+            # A subject has no id if another sweep was faster.
+            keys = [(position, ids[subject]) for subject, position in entries if subject in ids]
+            delete_index_entries(connection, self._id, keys)
             for first in range(0, len(named), PAGE):
                 self._delete_unused_objects(connection, named[first : first + PAGE])
+
+    def _entries_in_lines(self, positions: Sequence[int]) -> list[tuple[str, int]] | None:
+        """Return the subjects that these events name, with their positions; None if one cannot be read.
+
+        The hashes cannot be checked any more, since the events before them may be deleted.
+        """
+        query = select(events.c.position, events.c.line).where(
+            events.c.stream_id == self._id, events.c.position.in_(positions)
+        )
+        with self._log.store.read_transaction() as connection, suppress(CorruptLog, msgspec.DecodeError):
+            return [
+                (subject, position)
+                for position, line in connection.execute(query).all()
+                for subject in decode_line(decompress_line(line, position)).subjects
+            ]
+        return None
+
+    def _entries_in_index(self, positions: Sequence[int]) -> list[tuple[str, int]]:
+        """Return the same from the index, which has to be read whole."""
+        entries = select(subjects.c.object_id, subjects.c.position).where(
+            subjects.c.stream_id == self._id, subjects.c.position.in_(positions)
+        )
+        names = select(objects.c.id, objects.c.subject).where(objects.c.stream_id == self._id)
+        with self._log.store.read_transaction() as connection:
+            found = connection.execute(entries).all()
+            rows = connection.execute(names.where(objects.c.id.in_({each.object_id for each in found})))
+            name_of = {row.id: row.subject for row in rows}
+        return [(name_of[object_id], position) for object_id, position in found if object_id in name_of]
 
     def delete_surplus_snapshots(self) -> None:
         """Delete the snapshots from before the log's start, and thin out the other old ones."""

@@ -5,17 +5,14 @@ and backups have the plain bytes. Stores depend on the dictionary, so it never c
 """
 
 import threading
-from collections.abc import Callable, Sequence
-from contextlib import suppress
-from functools import cache, partial
-from operator import itemgetter
+from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import zstandard
 
 from ganger.domain.errors import CorruptLog
-from ganger.store.chain import StoredEvent
 from ganger.store.rows import EventRow
 
 DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
@@ -23,13 +20,6 @@ DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
 _OBSERVED: Final = b'{"actor":"observer"'
 _FRAME: Final = zstandard.FRAME_HEADER
 _MAX_LINE_BYTES: Final = 1 << 30
-_line: Final = itemgetter(StoredEvent._fields.index("line"))
-
-_StoredRow = Sequence[Any]
-"""The fields of a StoredEvent, as the database's driver returns them."""
-
-_as_event: Callable[[_StoredRow], StoredEvent] = partial(tuple.__new__, StoredEvent)
-"""`StoredEvent._make` without its check of the length, which takes a third of the time."""
 
 
 def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
@@ -44,17 +34,6 @@ def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
             digest,
         )
         for stream, position, kind, at, line, digest in rows
-    ]
-
-
-def decompress_events(rows: Sequence[_StoredRow]) -> list[StoredEvent]:
-    """Return the events of the rows, with plain JSON lines. Raises CorruptLog, with the position."""
-    with suppress(TypeError):  # SQLite allows any type in any column: `decompress_line` finds it
-        if min(map(_line, rows), default=b"") >= b"{":
-            return list(map(_as_event, rows))  # all are plain, since a frame begins with `(`
-    return [
-        _as_event((position, kind, at, decompress_line(line, position), digest))
-        for position, kind, at, line, digest in rows
     ]
 
 

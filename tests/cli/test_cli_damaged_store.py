@@ -1,5 +1,7 @@
-"""Damage is found and remembered, stops the writers, and has a way out."""
+"""Damage is found and remembered, stops the writers if the present state rests on it, and has a way out."""
 
+import json
+import time
 from contextlib import closing, contextmanager
 
 import pytest
@@ -8,8 +10,9 @@ from sqlalchemy import delete, select, update
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import rfc3339
-from ganger.store.background_verifier import BackgroundVerifier
-from ganger.store.damage import read_damage_marks, remember_damage
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.reducer import fold
+from ganger.store.damage import remember_damage
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import MarkedAsDamaged, StoreError
 from ganger.store.log import EventLog
@@ -17,12 +20,14 @@ from ganger.store.tables import events
 from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, node, pod
 from support.running.api_world import NODES, Api
 from support.stores.drafts import drafts
 from support.stores.waiting import wait_for
 
 WAY_OUT = "ganger db backup --salvage FILE"
+DAMAGED = 'ganger_log_damaged{cluster="default"}'
 
 on_sqlite = pytest.mark.parametrize("location", ["sqlite"], indirect=True)
 
@@ -69,15 +74,21 @@ def server_of(location, *, read_only=True):
 def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
     cluster, store, location, ganger
 ):
-    line = cluster.log.get(3).line
-    replace_line(store, 3, line.replace(b"gone1", b"gone7"))
+    cluster.apply([pod("waits")])
+    line = cluster.log.get(9).line
+    replace_line(store, 9, line.replace(b"n0", b"n7"))
     with server_of(location) as api:
-        wait_for(lambda: api.client.get("/readyz").status_code == 503)
-    with pytest.raises(MarkedAsDamaged, match="position 3"):
+        wait_for(lambda: 'ganger_log_refuses_writes{cluster="default"} 1' in api.client.get("/metrics").text)
+        assert api.client.get("/readyz").status_code == 200
+        assert WAY_OUT in api.get("/ganger/v1/namespaces/default/pods/waits/why")["notWatched"][0]
+    for question in ("pod/waits", "-A"):
+        answer = ganger("why", question)
+        assert WAY_OUT in " ".join((answer.out + answer.err).split())
+    with pytest.raises(MarkedAsDamaged, match="position 9"):
         cluster.log.append(drafts(1), at=0)  # the writer has the head in memory
     EventLog(store, "other").append(drafts(1), at=0)
 
-    replace_line(store, 3, line)  # from here on, only the mark knows of the damage
+    replace_line(store, 9, line)  # from here on, only the mark knows of the damage
     with server_of(location, read_only=False) as api:
         assert WAY_OUT in api.client.get("/readyz").text
         assert 'ganger_log_damaged{cluster="default"} 1' in api.client.get("/metrics").text
@@ -101,10 +112,10 @@ def test_server_that_may_not_mark_reports_damage_until_a_repair(cluster, store, 
     line = cluster.log.get(10).line
     replace_line(store, 10, b"{}")
     with server_of(location) as api:
-        wait_for(lambda: "position 10" in api.client.get("/readyz").text)
-        assert read_damage_marks(store) == {}
+        wait_for(lambda: f"{DAMAGED} 1" in api.client.get("/metrics").text)
+        assert not cluster.log.read_damage_mark().is_damaged
         replace_line(store, 10, line)
-        wait_for(lambda: api.client.get("/readyz").status_code == 200)
+        wait_for(lambda: f"{DAMAGED} 0" in api.client.get("/metrics").text)
 
 
 @on_sqlite
@@ -116,14 +127,90 @@ def test_damage_after_the_newest_snapshot_stops_the_start(cluster, store):
 
 @pytest.mark.slow(one_in=3)
 @on_sqlite
-@pytest.mark.parametrize("position", [3, 11])
-@pytest.mark.parametrize("command", ["log prune --before 9", "db backup file", "log verify"])
+@pytest.mark.parametrize(
+    ("command", "position"),
+    [
+        *((command, 3) for command in ("db backup file", "log verify", "history pod/gone1")),
+        *((command, 9) for command in ("log prune --before 12", "get nodes", "run --until-settled")),
+        *((command, 11) for command in ("log prune --before 9", "db backup file", "log verify", "why -A")),
+    ],
+)
 def test_command_marks_the_damage_and_names_the_way_out(cluster, store, ganger, command, position):
     replace_line(store, position, b"{}")
     result = ganger(*command.split())
     assert result.code != 0
     assert WAY_OUT in result.out + result.err
-    assert read_damage_marks(store)["default"].startswith(f"position {position}: ")
+    mark = cluster.log.read_damage_mark()
+    assert (mark.first_position, mark.harm is None) == (position, position == 3)
+
+
+@pytest.mark.slow
+def test_damaged_history_stops_no_writer_and_is_remembered_after_its_prune(cluster, store, location, ganger):
+    replace_line(store, 3, cluster.log.get(3).line.replace(b"gone1", b"gone7"))
+    with server_of(location, read_only=False) as api:
+        wait_for(lambda: f"{DAMAGED} 1" in api.client.get("/metrics").text)
+        assert api.client.get("/readyz").status_code == 200
+        api.post(NODES, node("new"))
+        assert "position 3" in api.client.get("/ganger/v1/namespaces/default/pods/gone1/history").text
+        (damage,) = json.loads(ganger("log", "verify", "-o", "json").out)["damage"]
+
+        assert "stops before the damaged event at position 3" in ganger("log", "prune", "--before", "5").err
+        assert ganger("log", "verify").code == 1
+        assert "removes damage" in ganger("log", "prune", "--before", "7").err
+        wait_for(lambda: f"{DAMAGED} 0" in api.client.get("/metrics").text)
+    assert cluster.log.subjects_with_prefix("Pod/") == ["Pod/default/gone3"]
+    ganger.out("db", "backup", "saved")
+    ganger.out("--store", "new.db", "db", "restore", "saved")
+    for each in (location, "new.db"):
+        assert f"position 3, found at {damage['foundAt']}" in ganger.out("--store", each, "log", "verify")
+
+
+@pytest.mark.slow
+@on_sqlite
+def test_intact_past_is_answered_while_the_present_cannot_be_folded(cluster, store, location, ganger):
+    paths = (f"{NODES}?at=10", "/ganger/v1/namespaces/default/pods/gone1/why?at=3", "/ganger/v1/why?at=3")
+    with server_of(location) as api:
+        answers = [api.get(path) for path in paths]
+    printed, line = ganger.out("get", "nodes", "--at", "10"), cluster.log.get(11).line
+    replace_line(store, 11, line.replace(b"n2", b"n7"))
+
+    assert ganger.out("get", "nodes", "--at", "10") == printed
+    assert WAY_OUT in ganger.error("get", "nodes", "--at", "12")
+    with server_of(location) as api:
+        assert [api.get(path) for path in paths] == answers
+        for path in ("/readyz", "/metrics", "/ui/nodes?at=10", "/ui?at=10", "/ganger/v1/log?limit=5"):
+            assert api.client.get(path).status_code == 200, path
+        for path in (NODES, "/ganger/v1/why", "/ganger/v1/queue", "/ui"):
+            assert WAY_OUT in api.client.get(path).text, path
+        replace_line(store, 11, line)
+        assert len(api.get(NODES)["items"]) == 4
+
+
+@pytest.mark.slow
+@on_sqlite
+def test_why_answers_without_a_damaged_event_of_the_history_and_says_so(cluster, store, ganger):
+    cluster.clock.advance_to(time.time_ns() // 1000)  # blame reads the last week
+    cluster.delete([(NODE, "n0")])
+    cluster.apply([pod("huge", cpu="9000"), pod("other")])
+    Worker(cluster).settle(cluster.clock)
+    intact = json.loads(ganger("why", "pod/huge", "-o", "json").out)
+    replace_line(store, 13, b"{}")
+    answer = json.loads(ganger("why", "pod/huge", "-o", "json").out)
+    assert answer["findings"] == intact["findings"]
+    assert "lacks the damaged event at position 13" in answer["notWatched"][0]
+
+
+@pytest.mark.slow
+@on_sqlite
+def test_repair_drops_a_snapshot_that_has_taken_in_the_damage(cluster, store, ganger):
+    line, wrong = cluster.log.get(9).line, cluster.state_at(8)
+    lines = (each.line.replace(b"n0", b"n7") for each in cluster.log.read(8))
+    cluster.save_snapshot(fold(wrong, (EVENT_READER.decode_event("NodeAdded", each) for each in lines)))
+    replace_line(store, 9, line.replace(b"n0", b"n7"))
+    assert ganger("log", "verify").code == 1
+    replace_line(store, 9, line)
+    assert ganger("log", "verify").code == 0
+    assert Cluster.open(store, "default", clock=cluster.clock).state == cluster.state
 
 
 @pytest.mark.slow
@@ -145,14 +232,17 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     Cluster.open(store, "other", clock=cluster.clock).apply([node("n")])
     evidence = event_rows(store)
 
-    assert loss in ganger("db", "backup", "--salvage", "saved").err
+    note = ganger("db", "backup", "--salvage", "saved").err
+    assert loss in note
+    assert "The damaged store keeps" in note
     assert "restored 2 clusters" in ganger.out("--store", "new.db", "db", "restore", "saved")
     assert event_rows(store) == evidence
     assert ganger("--store", "new.db", "get", "nodes", "-o", "json").out == objects
     with closing(open_store("new.db", create=False)) as new:
         assert list(EventLog(new, "default").read()) == expected
         Cluster.open(new, "default", clock=cluster.clock).apply([node("new")])
-    ganger.out("--store", "new.db", "log", "verify")
+    removed = json.loads(ganger.out("--store", "new.db", "log", "verify", "-o", "json"))["removedDamage"]
+    assert [each["first"] for each in removed] == list(damage)
 
 
 @pytest.mark.slow
@@ -180,7 +270,7 @@ def test_reader_from_before_a_repair_does_not_mark_the_repaired_log(cluster, sto
         replace_line(store, 3, line)
         with pytest.raises(StoreError, match="intact now: try again"), remember_damage(earlier):
             verify_log(earlier)
-    assert read_damage_marks(store) == {}
+    assert not cluster.log.read_damage_mark().is_damaged
 
 
 @pytest.mark.slow
@@ -201,14 +291,3 @@ def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluste
     ganger.out("--store", "new.db", "db", "restore", "saved")
     ganger.out("--store", "new.db", "log", "verify")
     assert ganger.out("--store", "new.db", "get", "nodes", "-o", "json") == objects
-
-
-@on_sqlite
-def test_verifier_forgets_the_damage_of_a_log_that_was_replaced(cluster, store):
-    replace_line(store, 3, b"{}")
-    with closing(BackgroundVerifier(store)) as verifier:
-        verifier.add_log(cluster.log, 10)
-        verifier.start()
-        wait_for(verifier.describe_damaged_logs)
-        verifier.add_log(cluster.log, 0)  # a restored log can lack snapshots
-        assert verifier.describe_damaged_logs() == {}

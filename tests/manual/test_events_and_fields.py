@@ -9,8 +9,8 @@ from pydantic.alias_generators import to_camel
 from ganger.api.app import create_app
 from ganger.api.routers.whatif import WhatIfRequest
 from ganger.api.schemas import described_schemas, mark_defaults_as_required, request_body_schema
-from ganger.cli.commands.log import Verification
 from ganger.cli.main import ganger as command_line
+from ganger.cli.verification import Verification
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Added, Deleted, Updated
 from ganger.history.history import HistoryEntry

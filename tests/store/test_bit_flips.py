@@ -22,6 +22,8 @@ from ganger.worker.cycle_worker import Worker
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.suite.rounds import rounds
 
+MARK_COLUMNS = ("damage", "found_damage", "removed_damage")
+
 
 @pytest.fixture
 def cluster(sqlite_store: Store) -> Cluster:
@@ -80,7 +82,7 @@ def test_verify_detects_a_bit_flip_in_any_stored_log_value(cluster: Cluster, arc
         (tables.objects, {"stream_id"}),
         (tables.subjects, {"stream_id"}),
         (tables.beginnings, {"stream_id"}),
-        (tables.streams, {"id", "name", "lease_epoch", "lease_holder", "settled", "damage"}),
+        (tables.streams, {"id", "name", "lease_epoch", "lease_holder", "settled", *MARK_COLUMNS}),
     ):
         found += _flip_all(log, table, stream_id, skipped)
     verify_log(log, deep=True)

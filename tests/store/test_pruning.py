@@ -14,7 +14,7 @@ from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.envelope import decode_line
 from ganger.store import tables
 from ganger.store.beginnings import LogStart, StateLine
-from ganger.store.chain import StoredEvent
+from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import CommitConflict, StoreLocked
 from ganger.store.files.backup import restore_backup, write_backup
@@ -24,7 +24,7 @@ from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from ganger.store.rows import Sample
 from ganger.store.samples import TimelineSampleCache
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify_log, verify_up_to
+from ganger.store.verify import verify_log
 from support.stores.drafts import SUBJECTS, any_draft, draft, drafts
 from support.stores.migrating import down_and_up
 
@@ -32,7 +32,8 @@ NewLog = Callable[[], EventLog]
 
 
 def start_at(log: EventLog, position: int) -> LogStart:
-    head = verify_up_to(log, position)
+    event = log.get(position)
+    head = LogHead(position, event.hash, event.at)
     return LogStart(head, StateLine(at=head.at, format=1, position=position, state=b"state").canonical_line)
 
 

@@ -14,6 +14,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.log import EventLog
+from ganger.store.repair import verify_and_update_mark
 from ganger.store.tables import events, objects, streams, subjects
 from ganger.store.verify import verify_log
 from support.stores.drafts import any_drafts, draft, drafts
@@ -166,16 +167,23 @@ def swap_entries_5_and_6(connection: Connection, stream_id: int) -> None:
         pytest.param(forget_object("Pod/default/p2"), 3, id="object forgotten"),
     ],
 )
-def test_only_deep_verify_detects_a_wrong_subject_index(
+def test_wrong_subject_index_is_detected_by_deep_verify_and_rebuilt(
     log: EventLog, tamper: Tamper, position: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.store.verify._SPAN", 3)
+    monkeypatch.setattr("ganger.store.subject_index._SPAN", 3)
     append_nine_events(log)
     damage(log, tamper)
     verify_log(log)
     with pytest.raises(CorruptLog) as caught:
         verify_log(log, deep=True)
     assert caught.value.position == position
+
+    found = verify_and_update_mark(log)
+    assert (found.rebuilt_index, found.mark.is_damaged) == (str(caught.value), False)
+    log.append(drafts(3), at=log.head().at)  # the writer has the old ids in its cache
+    verify_log(log, deep=True)
+    about_p2 = [each for each in log.read() if b'"Pod/default/p2"' in each.line]
+    assert list(log.history("Pod/default/p2")) == about_p2
 
 
 @pytest.mark.slow

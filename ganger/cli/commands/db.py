@@ -177,9 +177,10 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
         loss = f"lacks its present state: it ends at position {part.until} of {log.head().position}"
     else:
         loss = "lacks the whole cluster"
+    loss += ". The damaged store keeps what the backup lacks, so do not delete it"
     if part.start is None and log.last_recorder_commit_time() is not None:
         loss += ". Start the recorder or scheduler on an empty store: it lists the cluster again"
-    print_note(f"cluster {log.stream!r} is damaged at position {part.first_damage}. The backup {loss}")
+    print_note(f"cluster {log.stream!r} is damaged at position {part.damage[0].first}. The backup {loss}")
     return part
 
 

@@ -1,6 +1,6 @@
 """`ganger log`."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from datetime import UTC, datetime
 from functools import partial
@@ -8,12 +8,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
-import msgspec
 
 from ganger.cli import options
 from ganger.cli.archives import import_exported_log, require_empty_cluster_log, rereadable_path
 from ganger.cli.atomic_write import protect_inputs_and_stores
-from ganger.cli.console import escape_to_one_line, print_json, print_note, progress_bar, warn
+from ganger.cli.console import print_json, print_note, progress_bar, warn
 from ganger.cli.errors import CannotDo
 from ganger.cli.export_file import (
     hash_in_log,
@@ -30,31 +29,15 @@ from ganger.cli.moments import (
 from ganger.cli.open_cluster import create_cluster_atomically
 from ganger.cli.options import STDIO_PATH, server_option
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.flags import add_source_to_hints
 from ganger.cli.stop_signals import signals_as_interrupt
 from ganger.cli.targets import PeriodQuery
-from ganger.domain.errors import CorruptLog
 from ganger.store.chain import LogHead
-from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
     from ganger.cli.redaction_key import Codebook
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
-
-
-class Verification(msgspec.Struct, frozen=True, kw_only=True):
-    """What the check of a log found."""
-
-    verified: bool
-    """Whether the whole log is intact."""
-    position: int | None
-    """The position of the newest event, or of the damage. None if the damage is not in an event."""
-    hash: str | None = None
-    """The hash of the newest event. None if the log is damaged."""
-    error: str | None = None
-    """What is damaged. None if the log is intact."""
 
 
 @click.group()
@@ -91,50 +74,17 @@ def head(settings: Settings) -> None:
 def verify(settings: Settings, output: str | None) -> int:
     """Check the hashes and indexes of the whole log. Exit code 1: it is damaged, at the printed position.
 
-    LOG is an exported log, or - for standard input. The default is the log in the store. A damaged log in a
-    store is marked, and refuses writes until this command passes.
+    LOG is an exported log, or - for standard input. The default is the log in the store. In a store, damage
+    is marked, a damaged index is rebuilt, and the mark of a repaired log is removed.
     """
-    from ganger.cli.open_cluster import open_log
-    from ganger.replay.exporting.validate_log import validate_log
-    from ganger.replay.replay import ArchivedLog
-    from ganger.store.damage import verify_and_update_mark
-    from ganger.store.files.archive import parse_header
-    from ganger.store.files.compression import first_line_of
+    from ganger.cli.verification import print_verification, verify_file, verify_store
 
-    if settings.file is None:
-        with open_log(settings) as log:
-            return _print_verification(
-                lambda progress: verify_and_update_mark(log, progress), log.head().position, output
-            )
-    with rereadable_path(settings.file) as path:
-        header = parse_header(first_line_of(path))  # a file that is no log is wrong use, and not damage
-
-        def verify_file(progress: Callable[[int], None]) -> LogHead:
-            validate_log(ArchivedLog(path), progress)
-            return ArchivedLog(path).head()
-
-        return _print_verification(verify_file, header.last_position, output)
-
-
-def _print_verification(
-    check: Callable[[Callable[[int], None]], LogHead], last_position: int, output: str | None
-) -> int:
-    """Run `check` with a progress bar, print the head or the damage, and return the exit code."""
-    try:
-        with progress_bar("verifying") as bar:
-            newest = check(lambda done: bar(done, last_position))
-    except (BadArchive, CorruptLog) as error:
-        message = add_source_to_hints(str(error))
-        if output == "json":
-            print_json(Verification(verified=False, position=error.position, error=message))
-        else:
-            print(f"corrupt: {escape_to_one_line(message)}")
-        return 1
+    found = verify_store(settings) if settings.file is None else verify_file(settings.file)
     if output == "json":
-        print_json(Verification(verified=True, position=newest.position, hash=newest.hash.hex()))
+        print_json(found)
     else:
-        print(f"{_format_position_and_hash(newest)} verified")
-    return 0
+        print_verification(found)
+    return 0 if found.verified else 1
 
 
 @command.command()
@@ -233,14 +183,12 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.domain.kube.wording import count_noun
     from ganger.history.times.written_times import AGE
     from ganger.replay.exporting import retention
-    from ganger.store.damage import verify_since_snapshot
     from ganger.worker.clocks import SystemClock, now_ignoring_forward_jumps
     from ganger.worker.cluster import Cluster
 
     # `yesterday` counts from today, also if a wrong clock has dated the log later.
     before = resolve_local_time_by_clock(partial(datetime.now, UTC), before, "--before")
     with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
-        verify_since_snapshot(log)
         clock = SystemClock()
         cluster = Cluster.open(log.store, log.stream, clock=clock)
         moment = parse_moment_option(cluster, before, "--before", may_precede=True)
@@ -250,7 +198,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
             log.store.clock_skew.raise_if_skewed(clock.wall, clock.steady)
             at -= clock.now() - now_ignoring_forward_jumps(clock)
         until = moment.position - 1 if before.isdecimal() else log.position_at(at - 1)
-        base, removed, carried = retention.prune(
+        base, removed, carried, notes = retention.prune(
             cluster,
             until,
             dry_run=dry_run,
@@ -261,6 +209,8 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     if base.position:
         print(f"kept {count_noun(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
         print(f"the log {'would continue' if dry_run else 'continues'} {_format_position_and_hash(base)}")
+    for note in notes:
+        warn(note)
 
 
 def _import_observed_cluster(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:

@@ -123,7 +123,7 @@ def _add_causes_and_remedies(
     if answer.evicted is not None and not is_whole and not has_stop_line:
         page.add_labelled(*_eviction_label_and_text(answer, answer.evicted, exact=False))
     page.add_labelled_lines(
-        "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, most)
+        "Out of date?", wrap_lines("; ".join(answer.not_watched or ()), page.fact_width, None)
     )
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0

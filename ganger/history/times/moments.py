@@ -24,6 +24,8 @@ from ganger.history.times.written_times import (
     parse_human_time,
     parse_seconds_ago,
 )
+from ganger.store.chain import StoredEvent
+from ganger.store.errors import DamagedEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
@@ -100,8 +102,10 @@ def log_start_time(log: EventLog) -> int | None:
     base = log.head_before_start()
     if base.position:
         return base.at
-    first = log.get(1)
-    return None if first is None else first.at
+    try:
+        return next((each.at for each in log.events_at_positions([1])), None)
+    except DamagedEvent:  # the readable log begins later
+        return next((each.at for each in log.scan() if isinstance(each, StoredEvent)), None)
 
 
 def parse_duration_us(text: str) -> int:

@@ -7,22 +7,46 @@ are the last verdicts of its scheduler and ganger's last advice.
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Final
+from typing import Final, assert_never
 
 from ganger.advising.scheduler_verdicts import is_vague_verdict
 from ganger.domain.kube.kinds import KINDS
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
+from ganger.domain.log.envelope import Envelope, decode_line
+from ganger.domain.log.events import (
+    CLUSTER,
+    Added,
+    BindingCompleted,
+    BindingFailed,
+    ClaimChange,
+    Deleted,
+    Event,
+    GroupAttempted,
+    NodesHeld,
+    NotWatched,
+    ObservedPayload,
+    PodAdded,
+    PodAssumed,
+    PodBound,
+    PodDeleted,
+    PodEvicted,
+    PodNominated,
+    PodUpdated,
+    SchedulerConfigured,
+    Setback,
+    Updated,
+    VerdictObserved,
+)
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
 from ganger.record.logged_gaps import read_gaps_split_by_kind
 from ganger.store.beginnings import LogStart, LogStartWithEvents, StateLine
-from ganger.store.chain import LogHead
+from ganger.store.chain import LogHead, StoredEvent
+from ganger.store.damage import require_intact_events
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.explaining.explain import last_attempt_position
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
@@ -85,23 +109,18 @@ def batch_boundary_after(log: EventLog, position: int) -> int:
 
 def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
-    positions: set[int] = set()
+    positions = state.needed_positions() | attempt_positions_of_queue(state)
     observed = state.observed is not None
     decided = any(log.events_of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
-        positions.update(first.position for first in log.events_at_positions([1]))  # its ClusterObserved
+        positions.update(first.position for first in log.scan_positions([1]))  # its ClusterObserved
         positions.update(_open_gap_event_positions(log, state.position))
         positions.update(_newest_observation_positions(log, state))
     for kind in KINDS:
-        for record in records_of(state, kind.name).values():
-            positions.add(record.manifest)
-            positions.add(record.arrival)
+        positions.update(record.arrival for record in records_of(state, kind.name).values())
     for objects in state.read_objects.values():
         for each in objects.values():
             positions.update((each.arrival, each.revision))
-    for entity in state.queue.entities.values():
-        positions |= _entity_attempt_positions(entity)
-    positions.update(since.position for since in state.absent.values())
     positions.discard(0)
     if decided:
         positions.update(_binding_event_positions(log, state), _last_attempt_positions(log, state))
@@ -109,12 +128,59 @@ def older_event_positions_needed(log: EventLog, state: State) -> list[int]:
     return sorted(positions)
 
 
+def intact_older_event_positions(log: EventLog, state: State) -> list[int]:
+    """Return `older_event_positions_needed` without the damaged events, and without those that they explain.
+
+    Raises DamagedEvent if no log can begin at `state` without such an event.
+    """
+    required = state.needed_positions() | attempt_positions_of_queue(state)
+    with skipping_damage():
+        needed = older_event_positions_needed(log, state)
+    kept = {each.position for each in _intact_events_at(log, needed)}
+    if len(kept) < len(needed):
+        require_intact_events(log, required - kept)
+        for stored in _intact_events_at(log, needed):
+            event = EVENT_READER.decode_event(stored.type, stored.line)
+            attempt = explaining_attempt_position(event, decode_line(stored.line))
+            if attempt is not None and attempt not in kept:
+                kept.remove(stored.position)
+    return sorted(kept)
+
+
+def attempt_positions_of_queue(state: State) -> set[int]:
+    """Return the positions of the attempts that say why the entities of the queue wait."""
+    entities = state.queue.entities.values()
+    return {at for entity in entities for at in (entity.last_attempt, entity.findings_at) if at}
+
+
+def explaining_attempt_position(event: Event, envelope: Envelope) -> int | None:
+    """The position of the attempt that explains `event`; None for most events."""
+    match event.payload:
+        case BindingCompleted() | PodNominated() | PodEvicted() | BindingFailed() | SchedulerConfigured():
+            return None
+        case PodBound() | PodAssumed():
+            return envelope.batch
+        case GroupAttempted(same_as=earlier):
+            return earlier
+        case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted() | NodesHeld():
+            return None
+        case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
+            return None
+        case unknown:
+            assert_never(unknown)
+
+
+def _intact_events_at(log: EventLog, positions: Sequence[int]) -> Iterator[StoredEvent]:
+    for first in range(0, len(positions), PAGE):
+        page = log.scan_positions(positions[first : first + PAGE])
+        yield from (each for each in page if isinstance(each, StoredEvent))
+
+
 def _same_as_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
     """Yield the positions of the earlier attempts that attempts at `positions` refer to by `same_as`."""
-    for first in range(0, len(positions), PAGE):
-        for event in log.events_at_positions(positions[first : first + PAGE]):
-            if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
-                yield same_as
+    for event in _intact_events_at(log, positions):
+        if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
+            yield same_as
 
 
 def _open_gap_event_positions(log: EventLog, position: int) -> Iterator[int]:
@@ -146,10 +212,6 @@ def _newest_observation_positions(log: EventLog, state: State) -> Iterable[int]:
         elif stored.position > record.arrival and stored.type in _CARRIED_TYPES[type(record)]:
             newest[subject, stored.type] = stored.position
     return newest.values()
-
-
-def _entity_attempt_positions(entity: Entity) -> set[int]:
-    return {entity.last_attempt, entity.findings_at}
 
 
 def _binding_event_positions(log: EventLog, state: State) -> Iterator[int]:

@@ -13,17 +13,17 @@ from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (
     batch_boundary_before,
     build_window_start,
-    older_event_positions_needed,
+    intact_older_event_positions,
 )
 from ganger.report.cache_fold import report_cache_of
 from ganger.report.cache_pruning import cache_after_cut
 from ganger.report.caches import make_pacer
 from ganger.store.chain import LogHead
-from ganger.store.damage import remember_damage, require_no_damage_mark
-from ganger.store.errors import StoreFull
+from ganger.store.damage import mark_damage_in, require_no_harm
+from ganger.store.errors import DamagedEvent, DamageFound, StoreFull
 from ganger.store.report_cache import CacheUpdate
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
-from ganger.store.verify import Progress, verify_up_to
+from ganger.store.verify import Progress
 from ganger.worker.clocks import now_ignoring_forward_jumps
 from ganger.worker.cluster import Cluster
 
@@ -43,6 +43,16 @@ class PruneResult(NamedTuple):
     base: LogHead
     removed: int
     carried: int
+    notes: tuple[str, ...] = ()
+    """Sentences about the damage that was removed, or that has moved the cut."""
+
+
+class _Cut(NamedTuple):
+    """The last event before a new start, the State after it, and the older events that stay."""
+
+    head: LogHead
+    state: State
+    carried: list[int]
 
 
 def prune(
@@ -56,43 +66,75 @@ def prune(
 ) -> PruneResult:
     """Delete the events up to position `until`, except those about objects that still existed then.
 
-    Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
-    these events are damaged: the new beginning would hide that.
+    Batches stay whole, and the newest one always stays. Damaged events are removed too, and the store
+    remembers them. Raises DamageFound or MarkedAsDamaged if the present state may rest on damage.
 
     The cache of reports keeps the past of the jobs that span the cut. If it is behind the cut, it is filled
     up to there first. Nothing is cut if `stop` ends that fold, and the next prune resumes it.
     """
     log = cluster.log
-    require_no_damage_mark(log)
+    require_no_harm(log)
     base = log.head_before_start()
     last = max(base.position, min(until, log.head().position - 1))
-    with remember_damage(log):
-        verify_up_to(log, last + 1, after=last)  # this event says where the batch begins
-    position = max(base.position, batch_boundary_before(log, last))
-    stored = count_events_up_to(log, position)
+    mark = mark_damage_in(log, until=last + 1)
+    if mark.harm:
+        raise DamageFound(mark.describe(log.stream), mark.first_position)
+    swept = count_events_up_to(log, base.position)
     if not dry_run:
         delete_pruned_rows(log)  # what an earlier run has left must not be carried
         report_cache_of(log).delete_unused_blocks()
-    if position == base.position:
-        left = count_events_up_to(log, position)
-        return PruneResult(base, stored - left, left)
-    with remember_damage(log):
-        head = verify_up_to(log, position)
-    state = cluster.state_at(position)
-    carried = older_event_positions_needed(log, state)
+    left = count_events_up_to(log, base.position)
+    swept -= left
+    cut, obstacle = _find_cut(cluster, last, base.position)
+    notes = [] if obstacle is None else [_describe_moved_cut(obstacle)]
+    if cut is None:
+        return PruneResult(base, swept, left, tuple(notes))
+    head, state, carried = cut
+    stored = swept + count_events_up_to(log, head.position)
+    damage = [each for each in mark.found if each.last <= head.position]
     if not dry_run:
         cache = _report_cache_or_none(cluster, state, stop, fold_progress)
         if cache is None and stop():
-            return PruneResult(base, 0, count_events_up_to(log, base.position))
+            return PruneResult(base, swept, left)
         start = build_window_start(state, head.hash)
         try:
-            move_log_start(log, start, carried, expected=base.position, report_cache=cache)
+            move_log_start(log, start, carried, expected=base.position, damage=damage, report_cache=cache)
         except StoreFull as error:
             logger.warning(_CACHE_DROPPED, log.stream, error)
-            move_log_start(log, start, carried, expected=base.position)
-        delete_pruned_rows(log, progress)
+            move_log_start(log, start, carried, expected=base.position, damage=damage)
+        delete_pruned_rows(log, progress, damage=damage)
         report_cache_of(log).delete_unused_blocks()
-    return PruneResult(head, stored - len(carried), len(carried))
+    notes += (
+        f"this removes damage, which `ganger log verify` will list: {each.describe()}" for each in damage
+    )
+    return PruneResult(head, stored - len(carried), len(carried), tuple(notes))
+
+
+def _find_cut(cluster: Cluster, last: int, begins: int) -> tuple[_Cut | None, DamagedEvent | None]:
+    """Return the latest cut up to `last` that rests on no damage, and the damage that has moved it back."""
+    log, obstacle = cluster.log, None
+    while last > begins:
+        try:
+            position = batch_boundary_before(log, last)
+            if position <= begins:
+                break
+            state = cluster.state_at(position)
+            carried = intact_older_event_positions(log, state)
+            if (event := log.get(position)) is None:  # another process has pruned it
+                break
+        except DamagedEvent as damage:
+            last, obstacle = min(last, damage.position) - 1, damage
+        else:
+            return _Cut(LogHead(position, event.hash, event.at), state, carried), obstacle
+    return None, obstacle
+
+
+def _describe_moved_cut(obstacle: DamagedEvent) -> str:
+    return (
+        f"the prune stops before the damaged event at position {obstacle.position}, since the state at the"
+        " wanted cut rests on it. A later cut removes it: after the next snapshot, and after the object of"
+        " the event has changed or is gone"
+    )
 
 
 def _report_cache_or_none(
@@ -149,3 +191,5 @@ def _run_prune_loop(
         pause_s = every_s
         if pruned.removed:
             notify(f"pruned {count_noun(pruned.removed, 'event')} up to position {pruned.base.position}")
+        for note in pruned.notes:
+            notify(note)

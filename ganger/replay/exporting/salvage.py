@@ -1,7 +1,7 @@
 """Chooses the part of a damaged log that a backup can still save.
 
 The better part is the end, which has the present state. It begins at a snapshot after the last damaged event,
-as if the log had been pruned there. Such a window needs the older events of the objects that still exist, so
+as if the log had been pruned there. Such a window needs the manifests of the objects that still exist, so
 a damaged event can rule out some snapshots, or all. Then only the events before the first damage are left.
 """
 
@@ -20,44 +20,49 @@ from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (
     batch_boundary_after,
     build_window_start,
-    older_event_positions_needed,
+    intact_older_event_positions,
 )
 from ganger.store.beginnings import LogStartWithEvents
-from ganger.store.damage import remember_damage
-from ganger.store.errors import DamageFound, StoreDamaged
+from ganger.store.damage import damage_of, mark_damage_in
+from ganger.store.damage_marks import Damage
+from ganger.store.errors import StoreDamaged, StoreError
 from ganger.store.files.backup import IntactPart
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify_events_at, verify_log, verify_up_to
+from ganger.store.verify import verify_events_after, verify_log
 
 _DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
 
 
 def find_intact_part(log: EventLog) -> IntactPart | None:
     """Return the part of `log` that can be saved; None if it is not damaged. `log` is a consistent view."""
-    try:
-        with remember_damage(log):
-            verify_log(log)
-    except DamageFound as error:
-        first_damage = error.position or 0
-    else:
+    mark = mark_damage_in(log)
+    if not mark.is_damaged:
         return None
-    for snapshot in _with_doubling_steps(_snapshots_after_all_damage(log, first_damage)):
+    damage = mark.found or _find_unreadable_event(log)
+    for snapshot in _with_doubling_steps(_snapshots_after_all_damage(log, damage[-1].last)):
         with suppress(*_DAMAGE):  # at a later snapshot, the damaged event's object may be gone
-            return IntactPart(first_damage, _build_verified_start(log, snapshot), log.head().position)
-    return IntactPart(first_damage, None, _last_whole_batch_before(log, first_damage))
+            return IntactPart(damage, _build_verified_start(log, snapshot), log.head().position)
+    return IntactPart(damage, None, _last_whole_batch_before(log, damage[0].first))
+
+
+def _find_unreadable_event(log: EventLog) -> tuple[Damage, ...]:
+    """Return the first damage of a log whose file the database cannot read."""
+    try:
+        verify_log(log)
+    except CorruptLog as error:
+        return damage_of(log, [error])
+    raise StoreError(f"cluster {log.stream!r} could be read only at the second try: try again")
 
 
 def _snapshots_after_all_damage(log: EventLog, damage: int) -> list[int]:
     """Return the positions of the snapshots after which the log is intact, oldest first."""
     positions = sorted(Snapshots(log.store, log.stream, format=FORMAT).positions())
     while positions := [each for each in positions if each > damage]:
-        try:
-            verify_log(log, after=positions[0])
-        except CorruptLog as error:
-            damage = max(positions[0], error.position or 0)
-        else:
+        with suppress(*_DAMAGE):  # the mark has only the first page that the database cannot read
+            verify_events_after(log, positions[0])
             break
+        damage = positions[0]
     return positions
 
 
@@ -75,9 +80,9 @@ def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents:
     cut = batch_boundary_after(log, snapshot)
     rest_of_batch = (EVENT_READER.decode_event(each.type, each.line) for each in log.read(snapshot, cut))
     state = fold(_load_snapshot(log, snapshot), rest_of_batch)
-    needed = older_event_positions_needed(log, state)
-    verify_events_at(log, needed)
-    start = build_window_start(state, verify_up_to(log, cut, after=snapshot).hash)
+    needed = intact_older_event_positions(log, state)
+    (last,) = log.events_at_positions([cut])
+    start = build_window_start(state, last.hash)
     return LogStartWithEvents(start.head, start.line, [each.line for each in log.events_at_positions(needed)])
 
 
@@ -92,12 +97,7 @@ def _load_snapshot(log: EventLog, position: int) -> State:
 
 def _last_whole_batch_before(log: EventLog, damage: int) -> int:
     """Return the end of the last batch that surely ends before `damage`; 0 if there is none."""
-    before = log.get(damage - 1)
-    if before is None or damage <= log.position_before_start() + 1:
+    if damage <= log.position_before_start() + 1:
         return 0
-    end = decode_line(before.line).batch - 1  # the damaged event may belong to that batch
-    try:
-        verify_up_to(log, end)
-    except CorruptLog as error:  # a line that cannot be decompressed hides earlier damage on its page
-        return _last_whole_batch_before(log, error.position or 0)
-    return end
+    (before,) = log.events_at_positions([damage - 1])
+    return decode_line(before.line).batch - 1  # the damaged event may belong to that batch

@@ -18,7 +18,6 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.events import (
     Added,
-    BindingCompleted,
     BindingFailed,
     ClaimChange,
     Deleted,
@@ -48,6 +47,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_sta
 from ganger.domain.state.state import State
 from ganger.history.history import require_attempt_payload
 from ganger.replay.decision_replayer import decode_logged_attempt
+from ganger.replay.exporting.log_window import attempt_positions_of_queue, explaining_attempt_position
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import StoredEvent
@@ -118,8 +118,7 @@ class _LogValidator:
             for kind in KINDS
             for record in records_of(self._state, kind.name).values()
         }
-        entities = self._state.queue.entities.values()
-        attempts = {at for entity in entities for at in (entity.last_attempt, entity.findings_at) if at}
+        attempts = attempt_positions_of_queue(self._state)
         missing = attempts | records.keys()
         seen: set[int] = set()
         for stored in carried:
@@ -130,7 +129,7 @@ class _LogValidator:
                 )
                 _check_event_envelope(event, envelope)
                 self._check_payload(event)
-                leads_to = _explaining_attempt_position(event, envelope)
+                leads_to = explaining_attempt_position(event, envelope)
                 if leads_to is not None and leads_to not in seen:
                     raise CorruptLog(f"its attempt at position {leads_to} is missing")
                 if stored.position in records:
@@ -215,23 +214,6 @@ def _reraise_as_corrupt_log(stored: StoredEvent) -> Iterator[None]:
     except Exception as error:  # the event may never have been admitted, so any error is possible
         reason = f"{type(error).__name__}: {error}"
         raise CorruptLog(f"{stored.type} cannot be read: {reason}", position=stored.position) from error
-
-
-def _explaining_attempt_position(event: Event, envelope: Envelope) -> int | None:
-    """The position of the attempt that explains `event`; None for most events."""
-    match event.payload:
-        case BindingCompleted() | PodNominated() | PodEvicted() | BindingFailed() | SchedulerConfigured():
-            return None
-        case PodBound() | PodAssumed():
-            return envelope.batch
-        case GroupAttempted(same_as=earlier):
-            return earlier
-        case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted() | NodesHeld():
-            return None
-        case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
-            return None
-        case unknown:
-            assert_never(unknown)
 
 
 def _check_event_has_manifest(event: Event, kind: str, record: Record) -> None:

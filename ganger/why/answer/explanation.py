@@ -207,8 +207,8 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
     note: str = ""
     """One sentence by ganger about the current state, or empty."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
-    """A sentence for each gap of the record at that time: the answer may be wrong. Left out if there is no
-    gap."""
+    """A sentence for each gap of the record at that time, and for damage of the log: the answer may be
+    wrong. Left out if there is neither."""
     job: JobCounts | None = None
     """The job and the numbers of its Pods. None if the question was about another kind, such as a Pod."""
     started: bool | None = None

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from ganger.domain.errors import PluginError
+from ganger.domain.errors import CorruptLog, PluginError
 from ganger.domain.state.state import State
 
 DECISIONS: Final = 4_000
@@ -49,7 +49,7 @@ class SearchBudget:
         """Record an error of the search `name` in `failures`, so that the rest of the answer is not lost."""
         try:
             yield
-        except (BudgetExhausted, PluginError):
+        except (BudgetExhausted, CorruptLog, PluginError):
             raise
         except SURVIVED_ERRORS as error:
             self.failures[name] = type(error).__name__

@@ -38,7 +38,7 @@ def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListin
         time=rfc3339_micro(now),
         queues=tuple(_in_tree_order(queues)),
         notes=tuple(notes),
-        not_watched=(state.observed is not None and describe_gaps_at(cluster.log, now)) or UNSET,
+        not_watched=describe_gaps_at(cluster.log, now, state) or UNSET,
     )
 
 

@@ -29,6 +29,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.controllers.scale_up import autoscaler_of
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.store.skipped_damage import dropped_at_damage
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
@@ -177,7 +178,7 @@ class _RemedyTests:
     def _skip_search_on_failure(self, name: str) -> Iterator[None]:
         """Suppress and record an error or an exhausted budget in the enclosed search."""
         try:
-            with self._budget.catching_errors(name):
+            with dropped_at_damage(), self._budget.catching_errors(name):
                 yield
         except BudgetExhausted:
             self._not_tried[name] = None

@@ -9,7 +9,7 @@ from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
-from ganger.store.errors import StoreError
+from ganger.store.errors import DamagedEvent, StoreError
 from ganger.why.counterfactuals import search_budget
 
 log = logging.getLogger("ganger.why")
@@ -28,6 +28,9 @@ class CheckGuard:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: TracebackType | None) -> bool:
+        if isinstance(error, DamagedEvent):
+            self._fail(f"ganger's check needs the damaged event at position {error.position}")
+            return True
         if not isinstance(error, search_budget.SURVIVED_ERRORS) or isinstance(error, _ERRORS_OF_ALL_JOBS):
             return False
         # One line, since thousands of equal jobs can fail each minute.
@@ -36,10 +39,10 @@ class CheckGuard:
             "the check of %s failed: %r at %s:%s", self._ref.subject, error, frame.filename, frame.lineno
         )
         # The error's message can name the objects of other tenants.
-        self.failure = Finding(
-            code=Code.CONTROLLER_CHECK_FAILED,
-            status=Effect.UNKNOWN,
-            summary=(f"ganger's check failed with {type(error).__name__}",),
-            clauses=(),
-        )
+        self._fail(f"ganger's check failed with {type(error).__name__}")
         return True
+
+    def _fail(self, summary: str) -> None:
+        self.failure = Finding(
+            code=Code.CONTROLLER_CHECK_FAILED, status=Effect.UNKNOWN, summary=(summary,), clauses=()
+        )

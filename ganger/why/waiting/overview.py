@@ -30,6 +30,7 @@ from ganger.domain.workloads.undeclared_kinds import job_kinds_in
 from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
+from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
 from ganger.why.case.case import Case
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
@@ -77,11 +78,13 @@ def unstarted_jobs_overview(
     else:
         state, now = cluster.state_at(moment.position), moment.now
     recorded = recorded_namespaces(state)
-    has_pods = is_pod_list_trustworthy(cluster, state) and (
-        recorded is None or namespace in (None, *recorded)
-    )
     limit = CheckTimeLimit(within_s)
-    items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
+    with skipping_damage():
+        has_pods = is_pod_list_trustworthy(cluster, state) and (
+            recorded is None or namespace in (None, *recorded)
+        )
+        items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
+        gaps = describe_gaps_at(cluster.log, now, state)
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
@@ -95,7 +98,7 @@ def unstarted_jobs_overview(
         ),
         has_read_pods=has_pods,
         is_restricted=is_listing_forbidden(state, POD),
-        not_watched=(state.observed is not None and describe_gaps_at(cluster.log, now)) or UNSET,
+        not_watched=gaps or UNSET,
         not_looked_at=_unread_kinds_note(state, namespace, recorded) if state.observed and has_pods else "",
     )
 
