@@ -7,10 +7,11 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import Draft, encode_line, is_utf8_encodable
+from ganger.domain.log.envelope import Draft, Envelope, encode_line, is_utf8_encodable
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
+from ganger.store.releases import EVENT_RELEASES, Requirement, event_feature
 from ganger.store.rows import (
     EventRow,
     IdempotentAppend,
@@ -95,6 +96,7 @@ class PendingRows:
         self._objects: list[ObjectRow] = []
         self._subjects: list[SubjectRow] = []
         self._keys: list[KeyRow] = []
+        self._requirements: list[Requirement] = []
 
     def __len__(self) -> int:
         return len(self._events)
@@ -108,11 +110,14 @@ class PendingRows:
             self._objects,
             self._subjects,
             self._keys,
+            self._requirements,
         )
 
-    def add_stored_event(self, event: StoredEvent, subjects: Sequence[str]) -> None:
+    def add_stored_event(self, event: StoredEvent, envelope: Envelope) -> None:
         """Add an imported event unchanged. The caller has checked that it is the next one."""
-        objects = self._index_subjects(event.position, subjects, self.head.objects)
+        if (envelope.kind, envelope.version) in EVENT_RELEASES:
+            self._add_requirement(envelope.kind, envelope.version)
+        objects = self._index_subjects(event.position, envelope.subjects, self.head.objects)
         self._events.append((self.head.id, *event))
         self.head = self.head.with_head(
             position=event.position, chain_hash=event.hash, at_us=event.at, objects=objects
@@ -122,6 +127,11 @@ class PendingRows:
         self.head = self.head.with_head(
             position=head.position, chain_hash=head.hash, at_us=head.at, objects=self.head.objects
         )
+
+    def _add_requirement(self, kind: str, version: int) -> None:
+        requirement = Requirement(EVENT_RELEASES[kind, version], event_feature(kind, version))
+        if requirement not in self._requirements:
+            self._requirements.append(requirement)
 
     def _index_subjects(self, position: int, subjects: Sequence[str], objects: int) -> int:
         """Add an event's subject index rows, giving new subjects an id; return the highest id."""
@@ -200,6 +210,8 @@ class PendingAppends(PendingRows):
         stream_id, position, chain_hash, objects = head.id, head.position, head.hash, head.objects
         batch = position + 1
         for draft in drafts:
+            if (draft.type, draft.version) in EVENT_RELEASES:
+                self._add_requirement(draft.type, draft.version)
             position += 1
             line = encode_line(draft, position=position, batch=batch, at=at)
             chain_hash = chained_hash(chain_hash, line)

@@ -13,6 +13,8 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart
 from ganger.store.chain import LogHead
+from ganger.store.releases import BEGINNING_RELEASES, Requirement, beginning_feature
+from ganger.store.requirement_rows import add_requirements
 from ganger.store.tables import beginnings, origins, streams
 
 _WITH_STREAMS = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
@@ -57,6 +59,10 @@ def write_log_start(
     checksums: Mapping[int, int] | None = None,
 ) -> None:
     """Insert the row that records where a stream starts, with checksums of retained older events."""
+    state_format = start.state_format
+    if state_format in BEGINNING_RELEASES:
+        requirement = Requirement(BEGINNING_RELEASES[state_format], beginning_feature(state_format))
+        add_requirements(connection, [requirement])
     connection.execute(
         insert(beginnings).values(
             stream_id=stream_id,

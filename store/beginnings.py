@@ -38,6 +38,10 @@ class StateLine(msgspec.Struct, frozen=True, kw_only=True):
         return canonical_json(self)
 
 
+class _StateFormat(msgspec.Struct):
+    format: int
+
+
 class LogStart(msgspec.Struct, frozen=True):
     """The start of a pruned or partial log: the last omitted event, and the encoded State after it."""
 
@@ -47,6 +51,11 @@ class LogStart(msgspec.Struct, frozen=True):
     @property
     def state(self) -> StateLine:
         return parse_state_line(self.line)
+
+    @property
+    def state_format(self) -> int:
+        """The format of the State, which may be large and is not decoded for this."""
+        return msgspec.json.decode(self.line, type=_StateFormat).format
 
 
 class LogStartWithEvents(LogStart, frozen=True):

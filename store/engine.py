@@ -13,24 +13,28 @@ from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 
+from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.url_masking import mask_secrets
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
+from ganger.store.databases.lock_waits import run_when_unlocked
 from ganger.store.databases.sqlite import SQLite, initialize_file, is_write_protected
 from ganger.store.disks import is_disk_full
 from ganger.store.errors import (
     NotAStore,
     SchemaOutdated,
+    StoreError,
     StoreMissing,
     StoreReadOnly,
     StoreUnavailable,
     StoreUpgraded,
 )
 from ganger.store.location import parse_location, sqlite_path
+from ganger.store.requirement_rows import read_requirements
 from ganger.store.rows import RowsToWrite
-from ganger.store.schema_revision import emulate_current_schema
+from ganger.store.schema_revision import StoreVersion, emulate_current_schema
 from ganger.store.stream_reader import StreamReader
 
 log = logging.getLogger("ganger.store")
@@ -73,11 +77,26 @@ class Store:
         """Open a read transaction that sees a consistent snapshot. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
         with self.translated_errors, transaction as connection:
-            if self.older_revision and self.older_revision != schema_revision.read_version_table(connection):
+            if self._frozen is None:
+                self.require_not_upgraded(connection)
+            yield connection
+
+    @contextmanager
+    def unchecked_read_transaction(self) -> Iterator[Connection]:
+        """Open a read transaction, whichever release the store needs. Raises StoreError."""
+        with self.translated_errors, self.backend.reader.begin() as connection:
+            yield connection
+
+    def require_not_upgraded(self, connection: Connection) -> None:
+        """Raise StoreUpgraded if the store has changed so that this process could misread it."""
+        if self.older_revision is not None:
+            if self.older_revision != schema_revision.read_version_table(connection):
                 raise StoreUpgraded(
                     f"the store {self.where} was upgraded while it was read: start ganger again"
                 )
-            yield connection
+        elif self.backend.needs_later_release(connection):
+            unmet = max(read_requirements(connection))
+            raise StoreUpgraded(f"the store {self.where} now {unmet.describe()}: upgrade ganger")
 
     @contextmanager
     def consistent_view(self) -> Iterator["Store"]:
@@ -93,15 +112,27 @@ class Store:
             yield view
 
     @contextmanager
-    def write_transaction(self) -> Iterator[Connection]:
-        """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
-        self._check_writable()
-        with self.translated_errors, self.backend.write_transaction() as connection:
-            yield connection
+    def write_transaction(self, *, checks_release: bool = True) -> Iterator[Connection]:
+        """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError.
+
+        The release is checked last, since a later release may commit while this transaction waits for a lock.
+        An append saves that statement, because `Backend.write_rows` includes the check.
+        """
+        self.require_writable()
+        try:
+            with self.translated_errors, self.backend.write_transaction() as connection:
+                yield connection
+                if checks_release:
+                    self.require_not_upgraded(connection)
+        except GangerError as error:
+            self._raise_if_caused_by_upgrade(error)
+            raise
 
     def open_writable_twin(self) -> "Store":
         """Open the same database again, for writing. Its tables are not upgraded. The caller closes it."""
-        return Store(self._location, create=False)
+        twin = Store(self._location, create=False)
+        twin.older_revision = self.older_revision
+        return twin
 
     def stream_reader(self, stream: str) -> StreamReader:
         """Return the stream's SQL reader, so that EventLog need not import SQLAlchemy."""
@@ -109,9 +140,13 @@ class Store:
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         """Write the rows without a lock; False if the stream has changed meanwhile. Raises StoreError."""
-        self._check_writable()
-        with self.translated_errors:
-            return self.backend.write_if_head_unchanged(rows)
+        self.require_writable()
+        try:
+            with self.translated_errors:
+                return self.backend.write_if_head_unchanged(rows)
+        except GangerError as error:
+            self._raise_if_caused_by_upgrade(error)
+            raise
 
     def recreate_file_if_removed(self) -> None:
         """Recreate a deleted SQLite file, if the store was opened with `create`. Raises StoreError."""
@@ -125,9 +160,15 @@ class Store:
         self.change_feed.close()
         self.backend.close()
 
-    def _check_writable(self) -> None:
+    def require_writable(self) -> None:
         if self.read_only:
             raise StoreReadOnly(f"the store {self.where} was opened only for reading")
+
+    def _raise_if_caused_by_upgrade(self, error: GangerError) -> None:
+        """Raise StoreUpgraded if a write has failed on the tables or events of a later release."""
+        if type(error) is StoreError or isinstance(error, (CorruptLog, SchemaOutdated)):
+            with self.unchecked_read_transaction() as connection:
+                self.require_not_upgraded(connection)
 
     def _database_time(self, query: str) -> int:
         with self.read_transaction() as connection:
@@ -174,8 +215,8 @@ def open_store(
     With `create`, a missing file is created. With `read_only`, nothing is changed, and tables of an older
     ganger are read as they are. Otherwise an older SQLite file is upgraded, which is logged, and older tables
     on a server are refused. `durable=False` is for data that can be computed again, such as a simulation: a
-    power failure may lose the last commits. Raises StoreError if the store is missing, not ganger's, newer,
-    or cannot be opened.
+    power failure may lose the last commits. Raises StoreError if the store is missing, is not ganger's,
+    needs a later release, or cannot be opened.
     """
     store = Store(fspath(location), create=create, durable=durable, read_only=read_only)
     try:
@@ -186,13 +227,17 @@ def open_store(
     return store
 
 
-def upgrade_store(location: str) -> SchemaVersions:
-    """Upgrade the tables at `location` and return the versions from before. Raises StoreError."""
+def upgrade_store(location: str, *, timeout_s: float = 60) -> SchemaVersions:
+    """Upgrade the tables at `location` and return the versions from before. Raises StoreError.
+
+    Newer tables that this release may use stay as they are. `timeout_s` limits the wait for locks.
+    """
     with closing(Store(location, create=True)) as store:
-        revision = _read_schema_revision(store)
-        if revision != schema_revision.REVISION or _has_prepared_snapshots(store):
-            _upgrade_schema(store, fresh=revision is None)
-    return SchemaVersions(revision, schema_revision.REVISION)
+        version = _read_version(store)
+        version.require_not_too_new(store.where)
+        if version.is_outdated or _has_prepared_snapshots(store):
+            _upgrade_schema(store, fresh=version.revision is None, timeout_s=timeout_s)
+    return SchemaVersions(version.revision, schema_revision.REVISION)
 
 
 def _has_prepared_snapshots(store: Store) -> bool:
@@ -202,19 +247,25 @@ def _has_prepared_snapshots(store: Store) -> bool:
 
 def schema_versions(location: str) -> SchemaVersions:
     """Return the store's schema revision and the required one, without upgrading. Raises StoreError."""
+    return SchemaVersions(store_version(location).revision, schema_revision.REVISION)
+
+
+def store_version(location: str) -> StoreVersion:
+    """Return the schema and the requirements, also of a store that is too new. Raises StoreError."""
     with closing(Store(location, create=False, read_only=True)) as store:
-        return SchemaVersions(_read_schema_revision(store), schema_revision.REVISION)
+        return _read_version(store)
 
 
 def is_current_and_writable(location: str) -> bool:
-    """Return whether the store has the current schema, is not read-only, and its disk is not full.
+    """Return whether the store can be used as it is, is not read-only, and its disk is not full.
 
     Raises StoreError.
     """
     with closing(Store(location, create=False, read_only=True)) as store:
         path = sqlite_path(store.url) if isinstance(store.backend, SQLite) else None
         is_unwritable = path is not None and (is_write_protected(path) or is_disk_full(path))
-        return _read_schema_revision(store) == schema_revision.REVISION and not is_unwritable
+        version = _read_version(store)
+        return not (version.is_outdated or version.is_too_new or is_unwritable)
 
 
 def _create_backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:
@@ -239,32 +290,33 @@ def _check_path_exists(path: Path | None, *, create: bool) -> None:
 
 
 def _ensure_schema(store: Store, *, create: bool) -> None:
-    revision = _read_schema_revision(store)
-    if revision == schema_revision.REVISION:
+    version = _read_version(store)
+    version.require_not_too_new(store.where)
+    if not version.is_outdated:
         return
+    revision = version.revision
     if store.read_only and revision is not None:
-        schema_revision.require_known_revision(revision, store.where)
-        with store.read_transaction() as connection:
+        with store.unchecked_read_transaction() as connection:
             emulate_current_schema(store.backend.reader, connection)
         store.older_revision = revision
         return
     if store.url.get_backend_name() != "sqlite":
-        schema_revision.require_known_revision(revision, store.where)
         raise SchemaOutdated(f"the tables of {store.where} are outdated: run `ganger db upgrade`")
     if revision is None and not create:
         raise StoreMissing(f"the database {store.where} has no store: create one with `ganger apply`")
-    _upgrade_schema(store, fresh=revision is None)
+    _upgrade_schema(store, fresh=revision is None, timeout_s=0)
     if revision is not None:
+        oldest = max(_read_version(store).requirements).release
         log.warning(
-            "upgraded the store %s from schema %s to %s: an older ganger cannot open it any more",
-            *(store.where, revision, schema_revision.REVISION),
+            "upgraded the store %s from schema %s to %s: a ganger older than %s cannot open it",
+            *(store.where, revision, schema_revision.REVISION, oldest),
         )
 
 
-def _read_schema_revision(store: Store) -> str | None:
+def _read_version(store: Store) -> StoreVersion:
     try:
-        with store.read_transaction() as connection:
-            return schema_revision.current_revision(connection, store.where)
+        with store.unchecked_read_transaction() as connection:
+            return schema_revision.read_store_version(connection, store.where)
     except NotAStore:
         from ganger.store.files.compression import reject_log_or_backup
 
@@ -273,9 +325,10 @@ def _read_schema_revision(store: Store) -> str | None:
         raise
 
 
-def _upgrade_schema(store: Store, *, fresh: bool) -> None:
+def _upgrade_schema(store: Store, *, fresh: bool, timeout_s: float) -> None:
+    store.require_writable()
     if fresh and store.url.get_backend_name() == "sqlite":
         with store.translated_errors:
             initialize_file(store.engine)
-    with store.write_transaction() as connection:
-        schema_revision.upgrade(connection, store.where)
+    migrate = partial(schema_revision.upgrade, where=store.where)
+    run_when_unlocked(store.backend, migrate, translated_errors=store.translated_errors, timeout_s=timeout_s)

@@ -22,15 +22,19 @@ class SchemaOutdated(StoreError):
 
 
 class SchemaNewer(StoreError):
-    """The tables were made by a newer ganger."""
+    """A newer ganger has written what this release cannot handle."""
 
 
 class StoreUpgraded(StoreError):
-    """The tables were upgraded after this process had opened them for reading. Only a restart helps."""
+    """The store was upgraded after this process had opened it, and the process cannot go on with it."""
 
 
 class StoreLocked(StoreError):
     """Another writer locked the store for longer than the timeout. A retry may help."""
+
+
+class LockTimeout(StoreLocked):
+    """The database has given up waiting for a lock."""
 
 
 class StoreReadOnly(StoreError):

@@ -399,7 +399,8 @@ class EventLog:
             return None
         if sum(len(b.drafts) for b in batches) > limit:
             return None
-        pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, self.store.read_transaction)
+        look_up = self.store.unchecked_read_transaction  # the write checks the release
+        pending, outcomes = self._prepare_rows_and_outcomes(self._head, batches, look_up)
         if not pending:
             return None
         self._writing = pending.head, outcomes
@@ -422,7 +423,7 @@ class EventLog:
 
         `lost` is an earlier try whose connection broke. If that try did commit, its outcomes are returned.
         """
-        with self.store.write_transaction() as connection:
+        with self.store.write_transaction(checks_release=False) as connection:
             head = self.store.backend.lock_stream(connection, self.stream)
             self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
@@ -442,6 +443,8 @@ class EventLog:
             if pending:
                 self._writing = pending.head, outcomes
                 self.store.backend.write_rows(connection, pending.to_rows())
+            else:
+                self.store.require_not_upgraded(connection)
             if check is not None:
                 check(outcomes)
             if alongside is not None:

@@ -64,6 +64,22 @@ class Requirement(NamedTuple):
         """The values of its row in the table `requirements`."""
         return (self.feature, *self.release)
 
+    def describe(self) -> str:
+        """Complete a sentence whose subject is a store or a backup."""
+        return f"needs ganger {self.release} or newer, since it has {self.feature}"
+
 
 def schema_feature(revision: str) -> str:
     return f"schema {revision}"
+
+
+def is_schema(requirement: Requirement) -> bool:
+    return requirement.feature.startswith(schema_feature(""))
+
+
+def event_feature(kind: str, version: int) -> str:
+    return f"version {version} of the event {kind}"
+
+
+def beginning_feature(state_format: int) -> str:
+    return f"a log that begins with a state of format {state_format}"

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.log.hash_chain import GENESIS
+from ganger.store.releases import Requirement
 
 
 class StreamRow(msgspec.Struct, frozen=True):
@@ -52,6 +53,7 @@ class RowsToWrite(msgspec.Struct, frozen=True):
     objects: Sequence[ObjectRow]
     subjects: Sequence[SubjectRow]
     keys: Sequence[KeyRow]
+    requirements: Sequence[Requirement]
 
 
 class IdempotentAppend(NamedTuple):

@@ -3,14 +3,17 @@
 Alembic is slow to import and seldom needed, so functions import it.
 """
 
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from sqlalchemy import Column, Connection, DefaultClause, Engine, delete, event, inspect, select, update
 from sqlalchemy.sql import column, table
 
 from ganger.store.errors import NotAStore, SchemaNewer
-from ganger.store.tables import VERSION_TABLE, metadata, snapshots
+from ganger.store.releases import THIS_RELEASE, Requirement, schema_feature
+from ganger.store.requirement_rows import read_requirements
+from ganger.store.tables import VERSION_TABLE, metadata, requirements, snapshots
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -47,19 +50,53 @@ def read_version_table(connection: Connection) -> str | None:
     return connection.execute(select(_versions.c.version_num)).scalar()
 
 
-def require_known_revision(revision: str | None, where: str) -> None:
-    """Raise SchemaNewer if this program has no migration for `revision`."""
-    if revision is not None and revision not in {
-        script.revision for script in _alembic_scripts().walk_revisions()
-    }:
-        raise SchemaNewer(
-            f"the store {where} was made by a newer ganger (schema {revision}, this one knows {REVISION}):"
-            " upgrade ganger"
-        )
+class StoreVersion(NamedTuple):
+    """A store's schema revision, None if it has no tables, and what its contents require of a program."""
+
+    revision: str | None
+    requirements: Sequence[Requirement]
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether this program has migrations that the store lacks."""
+        return self.revision is None or (self.revision != REVISION and _has_migration(self.revision))
+
+    @property
+    def unmet_requirement(self) -> Requirement | None:
+        return max((each for each in self.requirements if each.release > THIS_RELEASE), default=None)
+
+    @property
+    def is_too_new(self) -> bool:
+        """Whether this program must not use the store. An unknown schema must name its oldest release."""
+        if self.unmet_requirement is not None:
+            return True
+        if self.revision == REVISION or self.is_outdated:
+            return False
+        return schema_feature(str(self.revision)) not in {each.feature for each in self.requirements}
+
+    def require_not_too_new(self, where: str) -> None:
+        if (unmet := self.unmet_requirement) is not None:
+            raise SchemaNewer(f"the store {where} {unmet.describe()}: upgrade ganger")
+        if self.is_too_new:
+            raise SchemaNewer(
+                f"the store {where} was made by a newer ganger (schema {self.revision}, this one knows"
+                f" {REVISION}): upgrade ganger"
+            )
+
+
+def read_store_version(connection: Connection, where: str) -> StoreVersion:
+    """Read the schema and the requirements of any release's store. Raises NotAStore."""
+    revision = current_revision(connection, where)
+    has_requirements = revision == REVISION or inspect(connection).has_table(requirements.name)
+    return StoreVersion(revision, read_requirements(connection) if has_requirements else [])
+
+
+def _has_migration(revision: str) -> bool:
+    return any(script.revision == revision for script in _alembic_scripts().walk_revisions())
 
 
 def upgrade(connection: Connection, where: str) -> None:
-    """Upgrade the tables to `REVISION`, within the caller's transaction. Raises SchemaNewer.
+    """Upgrade older tables to `REVISION`, within the caller's transaction. Raises SchemaNewer.
 
     If two processes upgrade at the same time, one waits for the other and then has nothing to do.
     """
@@ -67,10 +104,12 @@ def upgrade(connection: Connection, where: str) -> None:
 
     if connection.dialect.name == "postgresql":
         connection.exec_driver_sql("SELECT pg_advisory_xact_lock(%s)", (_UPGRADE_LOCK,))
-    require_known_revision(current_revision(connection, where), where)
-    config = _alembic_config()
-    config.attributes["connection"] = connection
-    command.upgrade(config, "head")
+    version = read_store_version(connection, where)
+    version.require_not_too_new(where)
+    if version.is_outdated:
+        config = _alembic_config()
+        config.attributes["connection"] = connection
+        command.upgrade(config, "head")
     _adopt_prepared_snapshots(connection)
 
 

@@ -16,7 +16,7 @@ from typing import Final, Self
 from ganger.record.handover import LEASE_POLL_S
 from ganger.record.obstacles import Obstacle, obstacle_from_error
 from ganger.store.engine import Store
-from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
+from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError, StoreUpgraded
 from ganger.store.leases import UNSETTLED, Lease, acquire, read_lease_status, release, renew
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import HEARTBEAT_INTERVAL_S
@@ -49,7 +49,7 @@ class Leadership:
         self._until_s = taken_s + RENEW_DEADLINE_S
         self._failure = _UNCONFIRMED
         self._ended = Event()
-        self._lost: StaleEpoch | None = None
+        self._lost: StaleEpoch | StoreUpgraded | None = None
         self._thread = Thread(target=self._run_heartbeat_loop, name="heartbeat", daemon=True)
 
     def __enter__(self) -> Self:
@@ -75,7 +75,7 @@ class Leadership:
         return None if self._steady() < self._until_s else self._failure
 
     def raise_if_lost(self) -> None:
-        """Raise StaleEpoch if a heartbeat has found that another replica leads."""
+        """Raise StaleEpoch if a heartbeat has found that another replica leads, or StoreUpgraded."""
         if self._lost is not None:
             raise self._lost
 
@@ -84,7 +84,7 @@ class Leadership:
         began = self._steady()
         try:
             renew(self._store, self.lease)
-        except StaleEpoch as error:
+        except (StaleEpoch, StoreUpgraded) as error:
             self._lost = error
         except StoreError as error:
             self._until_s, self._failure = 0, obstacle_from_error(error)

@@ -22,7 +22,7 @@ from typing import Final, Generic, TypeVar
 from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
-from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError
+from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError, StoreUpgraded
 from ganger.store.leases import (
     UNSETTLED,
     Lease,
@@ -54,7 +54,7 @@ are then decided in one run, which shares one sync of the disk."""
 _BACKOFF_RANGE_S: Final = (1.0, 15.0)
 """How long the worker of a cluster pauses after an error: the first time, and at most."""
 
-FATAL_ERRORS: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore)
+FATAL_ERRORS: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore, StoreUpgraded)
 """Errors that a retry cannot fix. After any other error the worker tries again."""
 
 _SEARCH_ITEM: Final = ""

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
-import sqlalchemy as sa
 from alembic import op
+
+from ganger.migrations.indexes import ensure_index
 
 revision: str = "0005"
 down_revision: str | None = "0004"
@@ -12,13 +13,7 @@ depends_on: Sequence[str] | None = None
 
 
 def upgrade() -> None:
-    op.create_index(
-        "ix_events_placements",
-        "events",
-        ["stream_id", "position"],
-        sqlite_where=sa.text("type = 'PodPlaced'"),
-        postgresql_where=sa.text("type = 'PodPlaced'"),
-    )
+    ensure_index("ix_events_placements", "events", ["stream_id", "position"], where="type = 'PodPlaced'")
 
 
 def downgrade() -> None:

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
-import sqlalchemy as sa
 from alembic import op
+
+from ganger.migrations.indexes import ensure_index
 
 revision: str = "0011"
 down_revision: str | None = "0010"
@@ -13,14 +14,8 @@ depends_on: Sequence[str] | None = None
 
 def upgrade() -> None:
     # With IN instead of OR, SQLite would not use the index for a query about one type.
-    condition = sa.text("type = 'NodeAdded' OR type = 'NodeUpdated' OR type = 'NodeDeleted'")
-    op.create_index(
-        "ix_events_nodes",
-        "events",
-        ["stream_id", "type", "position"],
-        sqlite_where=condition,
-        postgresql_where=condition,
-    )
+    condition = "type = 'NodeAdded' OR type = 'NodeUpdated' OR type = 'NodeDeleted'"
+    ensure_index("ix_events_nodes", "events", ["stream_id", "type", "position"], where=condition)
 
 
 def downgrade() -> None:

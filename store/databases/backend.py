@@ -58,7 +58,14 @@ class Backend(Protocol):
         ...
 
     def write_rows(self, connection: Connection, rows: RowsToWrite) -> None:
-        """Write `rows` under the lock of `lock_stream`, and notify the other processes at commit."""
+        """Write `rows` under the lock of `lock_stream`, and notify the other processes at commit.
+
+        Raises StoreError if the store needs a later release.
+        """
+        ...
+
+    def needs_later_release(self, connection: Connection) -> bool:
+        """Return whether a row of the table `requirements` forbids this program to use the store."""
         ...
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:

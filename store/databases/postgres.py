@@ -19,6 +19,7 @@ from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
 from ganger.store.databases.backend import DiskUsage
+from ganger.store.requirement_rows import UNMET_REQUIREMENTS, add_requirements
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
 from ganger.store.tables import metadata
@@ -110,19 +111,20 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "53100": (errors.StoreFull, "has no space left on its disk: free some space"),
     "25006": (errors.StoreReadOnly, "is read-only: if it is a standby, connect to the primary server"),
     "42501": (errors.StoreReadOnly, "denies this user permission: grant the missing privileges"),
-    "55P03": (errors.StoreLocked, "is locked by another process: try again"),
+    "55P03": (errors.LockTimeout, "is locked by another process: try again"),
     "57014": (errors.StoreLocked, "took longer than its statement timeout allows: try again"),
-    "40P01": (errors.StoreLocked, "was in a deadlock with another process: try again"),
+    "40P01": (errors.LockTimeout, "was in a deadlock with another process: try again"),
     "42P01": (errors.SchemaOutdated, "lacks tables of ganger: run `ganger db upgrade`"),
     "XX001": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
     "XX002": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
 }
 """The error class and message for each SQLSTATE, or prefix of one."""
 
-_MOVE_HEAD = """
+_MOVE_HEAD = f"""
 UPDATE streams SET position = %b, hash = %b, at_us = %b, objects = %b
 WHERE id = %b AND position = %b AND hash = %b AND objects = %b AND lease_epoch = %b AND forgotten = %b
 AND damage IS NULL
+AND NOT EXISTS ({UNMET_REQUIREMENTS})
 RETURNING id
 """
 
@@ -147,6 +149,13 @@ _WRITE_KEYS = """,
 added_keys AS (
     INSERT INTO idempotency (stream_id, key, first, last, digest)
     SELECT moved.id, new.* FROM moved, unnest(%b::text[], %b::bigint[], %b::bigint[], %b::bytea[]) AS new
+)
+"""
+
+_WRITE_REQUIREMENTS = """,
+added_requirements AS (
+    INSERT INTO requirements (feature, major, minor, patch)
+    SELECT new.* FROM moved, unnest(%b::text[], %b::int[], %b::int[], %b::int[]) AS new ON CONFLICT DO NOTHING
 )
 """
 
@@ -278,7 +287,12 @@ class PostgreSQL:
             parameters = (*_head_update_sql_parameters(rows), *_notify_sql_parameters(rows))
             moved = bool(connection.exec_driver_sql(_MOVE_AND_NOTIFY, parameters).all())
             _copy_rows(connection, rows)
-        assert moved, "the head moved under its lock"
+            add_requirements(connection, rows.requirements)
+        if not moved:
+            raise errors.StoreError(f"the store refused the events of cluster {rows.stream!r}")
+
+    def needs_later_release(self, connection: Connection) -> bool:
+        return bool(connection.exec_driver_sql(UNMET_REQUIREMENTS).all())
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         with self._single.connect() as connection:
@@ -380,10 +394,14 @@ def _write_in_one_statement(connection: Connection, rows: RowsToWrite) -> bool:
         *_rows_to_columns(compress_rows(rows.events), 6),
         *_rows_to_columns(rows.subjects, 3),
     ]
-    statement = _WRITE_EVENTS + _NOTIFY
+    statement = _WRITE_EVENTS
     if rows.keys:  # rare, and a part without rows costs time, too
-        statement = _WRITE_EVENTS + _WRITE_KEYS + _NOTIFY
+        statement += _WRITE_KEYS
         parameters += _rows_to_columns(rows.keys, 5)
+    if rows.requirements:
+        statement += _WRITE_REQUIREMENTS
+        parameters += map(list, zip(*(each.row for each in rows.requirements), strict=True))
+    statement += _NOTIFY
     return bool(connection.exec_driver_sql(statement, (*parameters, *_notify_sql_parameters(rows))).all())
 
 

@@ -26,6 +26,7 @@ from ganger.store.disks import is_disk_full, warn_once_of_network_disk
 from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
 from ganger.store.location import sqlite_path
+from ganger.store.requirement_rows import UNMET_REQUIREMENTS
 from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import RowsToWrite, StreamRow
 
@@ -56,10 +57,15 @@ _BEGIN = "ganger_begin"
 _STREAM_ROW = (
     "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
 )
+_MOVE_HEAD = (
+    "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ?"
+    f" WHERE id = ? AND NOT EXISTS ({UNMET_REQUIREMENTS})"
+)
+_ADD_REQUIREMENT = "INSERT OR IGNORE INTO requirements (feature, major, minor, patch) VALUES (?, ?, ?, ?)"
 _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
-    sqlite3.SQLITE_BUSY: (errors.StoreLocked, LOCKED_MESSAGE),
+    sqlite3.SQLITE_BUSY: (errors.LockTimeout, LOCKED_MESSAGE),
     sqlite3.SQLITE_LOCKED: (errors.StoreLocked, "is locked by another connection: try again"),
     sqlite3.SQLITE_READONLY: (
         errors.StoreReadOnly,
@@ -301,10 +307,16 @@ class SQLite:
         _bulk_insert(cursor, "events (stream_id, position, type, at_us, line, hash)", events)
         _bulk_insert(cursor, "subjects (stream_id, object_id, position)", rows.subjects)
         _bulk_insert(cursor, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
+        for requirement in rows.requirements:
+            cursor.execute(_ADD_REQUIREMENT, requirement.row)
         cursor.execute(
-            "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ? WHERE id = ?",
-            (after.position, bytearray(after.hash), after.at_us, after.objects, after.id),
+            _MOVE_HEAD, (after.position, bytearray(after.hash), after.at_us, after.objects, after.id)
         )
+        if not cursor.rowcount:
+            raise errors.StoreError(f"the store refused the events of cluster {rows.stream!r}")
+
+    def needs_later_release(self, connection: Connection) -> bool:
+        return bool(_driver_of(connection).execute(UNMET_REQUIREMENTS).fetchall())
 
     def write_if_head_unchanged(self, rows: RowsToWrite) -> bool:
         raise NotImplementedError("SQLite appends under its lock")

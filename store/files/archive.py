@@ -14,7 +14,7 @@ from typing import BinaryIO, Final
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical_json, decode_line
+from ganger.domain.log.envelope import Envelope, canonical_json, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import LogStart, LogStartWithEvents, parse_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
@@ -64,7 +64,7 @@ class ArchiveHeader(msgspec.Struct, frozen=True, kw_only=True, rename="camel", o
         return self.start_lines + self.last_position - self.first_position + 1
 
 
-EventWithSubjects = tuple[StoredEvent, tuple[str, ...]]
+EventWithEnvelope = tuple[StoredEvent, Envelope]
 
 
 @dataclass(frozen=True)
@@ -77,8 +77,8 @@ class Archive:
 
     header: ArchiveHeader
     start: LogStart | None
-    carried: Iterator[EventWithSubjects]
-    contents: Iterator[EventWithSubjects]
+    carried: Iterator[EventWithEnvelope]
+    contents: Iterator[EventWithEnvelope]
 
     @property
     def events(self) -> Iterator[StoredEvent]:
@@ -234,7 +234,7 @@ def _parse_start_state(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]
 
 def _parse_carried_events(
     header: ArchiveHeader, start: LogStart, lines: Iterator[tuple[int, bytes]]
-) -> Iterator[EventWithSubjects]:
+) -> Iterator[EventWithEnvelope]:
     """Yield the older events to which the start State refers, verifying their separate hash chain."""
     digest, position = chained_hash(GENESIS, start.line), 0
     number = 2
@@ -249,7 +249,7 @@ def _parse_carried_events(
         if not position < envelope.position <= start.head.position:
             raise BadArchive(f"the event of position {envelope.position} is in the wrong place", line=number)
         position = envelope.position
-        yield StoredEvent(position, envelope.kind, envelope.at, line, digest), envelope.subjects
+        yield StoredEvent(position, envelope.kind, envelope.at, line, digest), envelope
     if digest.hex() != header.start_hash:
         raise BadArchive("the hash in the header differs from the hash of the last start line", line=1)
 
@@ -308,9 +308,9 @@ def _check_header(header: ArchiveHeader) -> None:
 def _parse_events(
     header: ArchiveHeader,
     begin: LogHead,
-    carried: Iterator[EventWithSubjects],
+    carried: Iterator[EventWithEnvelope],
     lines: Iterator[tuple[int, bytes]],
-) -> Iterator[EventWithSubjects]:
+) -> Iterator[EventWithEnvelope]:
     deque(carried, maxlen=0)  # skip the carried events that were not read
     checker = ChainChecker(begin)
     number = 1 + header.start_lines
@@ -326,7 +326,7 @@ def _parse_events(
             envelope = checker.check_line(line, digest)
         except CorruptLog as error:
             raise BadArchive(str(error), line=number, position=position) from error
-        yield StoredEvent(position, envelope.kind, envelope.at, line, digest), envelope.subjects
+        yield StoredEvent(position, envelope.kind, envelope.at, line, digest), envelope
     head = checker.head
     if head.position != header.last_position:
         raise BadArchive(

@@ -2,7 +2,8 @@
 
 A backup is JSON lines, compressed with zstd:
 
-- a header: `format` (`ganger-backup`), `version`, and the numbers of `clusters` and of `events`;
+- a header: `format` (`ganger-backup`), `version`, the `oldestRelease` that may restore it, and the numbers of
+  `clusters` and of `events`;
 - for each cluster, a line with its `name`, the `epoch` of its lease, `origin` if it is a fork, the number of
   its `keys`, in `recorder` what a recorder needs to resume, and the `removed_damage` of prunes and salvages;
 - then its log, as a `ganger-log` file (docs/reference/log-format.md);
@@ -17,6 +18,7 @@ was at one moment. Snapshots are left out, since they can be computed from the l
 import hashlib
 from collections import deque
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from itertools import chain, islice
 from typing import BinaryIO, Final, NamedTuple, Self, TypeVar, cast
 
@@ -25,6 +27,8 @@ from sqlalchemy import ColumnElement, Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.events import VERSIONS
+from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
 from ganger.store.beginning_rows import ForkOrigin, read_fork_origin
 from ganger.store.beginnings import LogStartWithEvents
 from ganger.store.catalog import stream_names
@@ -34,15 +38,26 @@ from ganger.store.damage_marks import Damage, join_adjacent, read_mark, write_re
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
-from ganger.store.files.archive import Archive, FormatHeader, export_log, parse_header, read_archive
+from ganger.store.files.archive import (
+    Archive,
+    EventWithEnvelope,
+    FormatHeader,
+    export_log,
+    parse_header,
+    read_archive,
+)
 from ganger.store.files.compression import open_decompressed, read_lines
 from ganger.store.files.importing import CHUNK, import_in_transaction
 from ganger.store.log import EventLog
+from ganger.store.releases import BASELINE, THIS_RELEASE, Release, beginning_feature, event_feature, is_schema
+from ganger.store.requirement_rows import read_requirements
 from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import verify_log_start
 
 FORMAT: Final = "ganger-backup"
 VERSION: Final = 1
+GUARDED_VERSION: Final = 2
+"""The same format, for a backup that 0.5.0 cannot read. That release checks only the version."""
 
 MAX_LINE_BYTES: Final = 1 << 30
 """No database stores a longer line."""
@@ -85,7 +100,14 @@ class _Header(msgspec.Struct, frozen=True, kw_only=True):
     clusters: int
     events: int
     format: str
+    oldest_release: str = msgspec.field(default=str(BASELINE), name="oldestRelease")
     version: int
+
+
+class _Claim(FormatHeader, rename="camel"):
+    """The fields of the header that stay in all later versions."""
+
+    oldest_release: str = str(BASELINE)
 
 
 class _RecorderPage(msgspec.Struct, frozen=True, kw_only=True):
@@ -174,9 +196,17 @@ def _write_clusters(
     ends = {stream.name: stream.position for stream in heads}
     with store.read_transaction() as connection:
         clusters = [(stream, _read_cluster_header(connection, stream, ends)) for stream in heads]
+        oldest = _oldest_release(connection)
     total = sum(stream.position for stream, _ in clusters)
+    header = _Header(
+        clusters=len(clusters),
+        events=total,
+        format=FORMAT,
+        oldest_release=str(oldest),
+        version=_format_version(oldest),
+    )
     hashed = _HashingWriter(out)
-    hashed.write(_encode_line(_Header(clusters=len(clusters), events=total, format=FORMAT, version=VERSION)))
+    hashed.write(_encode_line(header))
     saved: list[BackedUpCluster] = []
     done = 0
     for stream, cluster in clusters:
@@ -196,7 +226,7 @@ def _write_clusters(
 
 
 def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
-    """Read a whole backup. Raises BadBackup if it is not a backup, is cut off or was changed."""
+    """Read a whole backup. Raises BadBackup if it is not a backup, is cut off, changed or too new."""
 
     def verify_cluster(
         cluster: _ClusterHeader,
@@ -258,6 +288,10 @@ def _cluster_progress_callback(done: int, total: int, progress: Progress | None)
     return None if progress is None else lambda position: progress(done + position, total)
 
 
+def _format_version(oldest: Release) -> int:
+    return GUARDED_VERSION if oldest > BASELINE else VERSION
+
+
 def _encode_line(value: msgspec.Struct) -> bytes:
     return canonical_json(value) + b"\n"
 
@@ -280,6 +314,13 @@ class _HashingWriter:
 
     def hexdigest(self) -> str:
         return self._hash.hexdigest()
+
+
+def _oldest_release(connection: Connection) -> Release:
+    """Return the oldest release that can read the logs. A backup does not depend on the store's schema."""
+    return max(
+        (each.release for each in read_requirements(connection) if not is_schema(each)), default=BASELINE
+    )
 
 
 def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
@@ -399,6 +440,7 @@ def _for_each_cluster(file: BinaryIO, handle: _ClusterHandler, progress: Progres
             first = next(lines)
             log = parse_header(first)
             archive = read_archive(chain([first], islice(lines, log.line_count)))
+            archive = _refuse_unknown_contents(cluster.name, archive)
             keys = (lines.decode_next_line(_IdempotencyKeyLine) for _ in range(cluster.keys))
             handle(cluster, archive, keys, _cluster_progress_callback(done, header.events, progress))
             done += log.last_position
@@ -407,19 +449,44 @@ def _for_each_cluster(file: BinaryIO, handle: _ClusterHandler, progress: Progres
         raise BadBackup(f"this backup is damaged: {error}") from error
 
 
+def _refuse_unknown_contents(cluster: str, archive: Archive) -> Archive:
+    """Return the archive with a check of each event's type and version, whatever the header has claimed."""
+
+    def refusal(feature: str) -> BadBackup:
+        return BadBackup(f"cluster {cluster!r} has {feature}, which this ganger cannot read: upgrade ganger")
+
+    def check(item: EventWithEnvelope) -> EventWithEnvelope:
+        _, event = item
+        if not 1 <= event.version <= VERSIONS.get(event.kind, 0):
+            raise refusal(f"{event_feature(event.kind, event.version)} at position {event.position}")
+        return item
+
+    def check_contents() -> Iterator[EventWithEnvelope]:
+        deque(carried, maxlen=0)  # the archive would skip them unchecked
+        yield from map(check, archive.contents)
+
+    if archive.start is not None and archive.start.state_format > STATE_FORMAT:
+        raise refusal(beginning_feature(archive.start.state_format))
+    carried = map(check, archive.carried)
+    return replace(archive, carried=carried, contents=check_contents())
+
+
 def _parse_header(line: bytes) -> _Header:
     try:
-        claim = msgspec.json.decode(line, type=FormatHeader)
-        if (claim.format, claim.version) == (FORMAT, VERSION):
+        claim = msgspec.json.decode(line, type=_Claim)
+        oldest = Release.parse(claim.oldest_release)
+        if oldest > THIS_RELEASE:
+            raise BadBackup(f"this backup needs ganger {oldest} or newer: upgrade ganger")
+        if (claim.format, claim.version) == (FORMAT, _format_version(oldest)):
             return msgspec.json.decode(line, type=_Header)
-    except msgspec.DecodeError as error:
+    except (msgspec.DecodeError, ValueError) as error:
         raise BadBackup(_NO_BACKUP) from error
     if claim.format == LOG_FORMAT:
         raise BadBackup("this is the log of one cluster, not a backup: use `ganger log import`")
     if claim.format != FORMAT:
         raise BadBackup(_NO_BACKUP)
     raise BadBackup(
-        f"this backup has format version {claim.version}, this ganger reads version {VERSION}:"
+        f"this backup has format version {claim.version}, this ganger reads version {_format_version(oldest)}:"
         " use a newer ganger"
     )
 

@@ -11,7 +11,7 @@ from ganger.store.beginning_rows import ForkOrigin, write_fork_origin, write_log
 from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
-from ganger.store.files.archive import Archive, EventWithSubjects, read_archive
+from ganger.store.files.archive import Archive, EventWithEnvelope, read_archive
 from ganger.store.rows import StreamRow
 from ganger.store.verify import Progress
 
@@ -72,7 +72,7 @@ def import_in_transaction(
     return writing.row
 
 
-def _split_into_chunks(contents: Iterator[EventWithSubjects]) -> Iterator[list[EventWithSubjects]]:
+def _split_into_chunks(contents: Iterator[EventWithEnvelope]) -> Iterator[list[EventWithEnvelope]]:
     return iter(lambda: list(islice(contents, CHUNK)), [])
 
 
@@ -86,23 +86,23 @@ class _EventImporter:
         self._stream = stream
         self._known: dict[str, int] = {}
 
-    def write(self, contents: Iterable[EventWithSubjects], *, begin: LogHead | None = None) -> None:
+    def write(self, contents: Iterable[EventWithEnvelope], *, begin: LogHead | None = None) -> None:
         """Insert a chunk of events. If `begin` is given, then move the stream's head there."""
         self._load_object_ids(contents)
         pending = PendingRows(self._stream, self.row, self._known)
-        for event, subjects in contents:
-            pending.add_stored_event(event, subjects)
+        for event, envelope in contents:
+            pending.add_stored_event(event, envelope)
         if begin is not None:
             pending.move_head_to(begin)
         self._backend.write_rows(self._connection, pending.to_rows())
         self.row = pending.head
         self._known.update(pending.new_ids)
 
-    def _load_object_ids(self, contents: Iterable[EventWithSubjects]) -> None:
+    def _load_object_ids(self, contents: Iterable[EventWithEnvelope]) -> None:
         """Cache the stored ids of the objects that these events name. An oversized cache is cleared first."""
         if len(self._known) > MAX_CACHED_IDS:
             self._known = {}
         if len(self._known) < self.row.objects:
-            named = {subject for _, subjects in contents for subject in subjects}
+            named = {subject for _, envelope in contents for subject in envelope.subjects}
             unknown = sorted(named - self._known.keys())
             self._known |= self._backend.object_ids_by_subject(self._connection, self.row.id, unknown)

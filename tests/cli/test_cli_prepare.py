@@ -3,24 +3,16 @@
 from contextlib import closing
 
 import pytest
-from alembic import command
 
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.store.engine import open_store, schema_versions
-from ganger.store.schema_revision import _alembic_config
 from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, node
 from support.running.api_world import Api
+from support.stores.migrating import downgrade
 from support.stores.waiting import wait_for
-
-
-def downgrade(store):
-    with store.write_transaction() as connection:
-        config = _alembic_config()
-        config.attributes["connection"] = connection
-        command.downgrade(config, "0010")
 
 
 @pytest.mark.slow
@@ -33,11 +25,13 @@ def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger
     cluster.apply([node("d"), node("e"), node("f")])
     earlier = Snapshots(store, "default", format=FORMAT - 1)
     earlier.save(5, cluster.log.get(5).hash, b"old")
-    downgrade(store)
+    downgrade(store, "0010")
 
     assert ganger.out("db", "prepare") == "prepared cluster 'default' up to position 6\n"
     assert schema_versions(location).current == "0010"
-    assert (earlier.load().snapshot.body, earlier.positions()) == (b"old", [5])
+    with closing(open_store(location, create=False, read_only=True)) as older:
+        earlier = Snapshots(older, "default", format=FORMAT - 1)
+        assert (earlier.load().snapshot.body, earlier.positions()) == (b"old", [5])
 
     ganger.out("db", "upgrade", "--schema-only")
     current = Snapshots(store, "default", format=FORMAT)
@@ -47,7 +41,7 @@ def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger
 
 def test_server_that_began_before_the_upgrade_fails_livez(sqlite_store, sqlite_path, ganger, monkeypatch):
     monkeypatch.setattr("ganger.store.health.CHECK_INTERVAL_S", 0.02)
-    downgrade(sqlite_store)
+    downgrade(sqlite_store, "0010")
     with closing(open_store(sqlite_path, create=False, read_only=True)) as store:
         api = Api(store)
         with closing(api.clusters):

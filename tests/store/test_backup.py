@@ -178,7 +178,7 @@ def altered(old: bytes, new: bytes) -> Callable[[bytes], bytes]:
         ),
         pytest.param(altered(b'"version":1}\n{"epoch"', b'"version":2}\n{"epoch"'), "version 2", id="newer"),
         pytest.param(cut, "cut off after line 8", id="without its end"),
-        pytest.param(lambda backup: backup[:600], "cut off after line 4", id="cut in a line"),
+        pytest.param(lambda backup: backup[:624], "cut off after line 4", id="cut in a line"),
         pytest.param(altered(b'"key":"k1"', b'"key":"k2"'), "was changed", id="a key"),
         pytest.param(altered(b'"name":"a"', b'"name":"b"'), "was changed", id="a name"),
         pytest.param(

@@ -11,13 +11,15 @@ import click
 from ganger.cli.console import print_json, print_note, progress_bar, warn
 from ganger.cli.options import STDIO_PATH, output_option
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.flags import hint_command
+from ganger.cli.source.flags import DurationParam, hint_command
 
 if TYPE_CHECKING:
     from ganger.store.files.backup import BackedUpCluster, IntactPart
     from ganger.store.log import EventLog
+    from ganger.store.schema_revision import StoreVersion
 
 FILE = click.Path(path_type=Path)
+_NEWER_BUT_USABLE = "newer than this ganger, which may still use it"
 
 
 @click.group()
@@ -60,8 +62,8 @@ def backup(settings: Settings, file: Path, salvage: bool) -> None:
 def restore(settings: Settings, file: Path) -> None:
     """Read all clusters of a backup from FILE, or from standard input for -, into an empty store.
 
-    The new store may be another kind of database. Nothing is restored if FILE is incomplete or was
-    changed.
+    The new store may be another kind of database. Nothing is restored if FILE is incomplete, was
+    changed, or needs a newer ganger.
     """
     from ganger.cli.archives import display_name_of, rereadable_path
     from ganger.cli.errors import CannotDo
@@ -108,20 +110,19 @@ def size(settings: Settings, output: str | None) -> None:
 
 
 @command.command()
+@click.option(
+    "--releases", is_flag=True, help="Also print the oldest release that may use the store, and why."
+)
 @pass_settings
-def current(settings: Settings) -> int:
-    """Print the schema version of the store. Exit code 1: this ganger needs another version."""
-    from ganger.store.engine import schema_versions
+def current(settings: Settings, releases: bool) -> int:
+    """Print the schema version of the store. Exit code 1: the store or this ganger needs an upgrade."""
+    from ganger.store.engine import store_version
 
-    version, wanted = schema_versions(settings.store)
-    if version == wanted:
-        print(f"{version} (up to date)")
-        return 0
-    advice = (
-        f"run `{hint_command('db upgrade')}`" if version is None or version < wanted else "upgrade ganger"
-    )
-    print(f"{version or 'none'} (this ganger needs {wanted}: {advice})")
-    return 1
+    version = store_version(settings.store)
+    print(f"{version.revision or 'none'} ({_describe_version(version)})")
+    if releases:
+        _print_requirements(version)
+    return 1 if version.is_outdated or version.is_too_new else 0
 
 
 @command.command()
@@ -146,19 +147,54 @@ def prepare(settings: Settings) -> None:
 
 @command.command()
 @click.option("--schema-only", is_flag=True, help="Only upgrade the tables, and build no cache.")
+@click.option(
+    "--timeout",
+    type=DurationParam(),
+    default="1m",
+    show_default=True,
+    help="How long to wait for a lock, as behind pg_dump.",
+)
 @pass_settings
-def upgrade(settings: Settings, schema_only: bool) -> None:
+def upgrade(settings: Settings, schema_only: bool, timeout: float) -> None:
     """Upgrade the schema of the store, or create it. Then build what its caches lack."""
     from ganger.cli.open_cluster import build_caches_or_warn
     from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
 
-    before, now = upgrade_store(settings.store)
-    print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")
+    before, now = upgrade_store(settings.store, timeout_s=timeout)
+    if before == now:
+        print(f"{now} (up to date already)")
+    elif before is None or before < now:
+        print(f"{before or 'none'} -> {now}")
+    else:
+        print(f"{before} ({_NEWER_BUT_USABLE})")
     if schema_only:
         return
     with closing(open_store(settings.store, create=False)) as store:
         build_caches_or_warn(store, stream_names(store))
+
+
+def _describe_version(version: "StoreVersion") -> str:
+    from ganger.store.schema_revision import REVISION
+
+    if version.unmet_requirement is not None:
+        return f"the store {version.unmet_requirement.describe()}: upgrade ganger"
+    if version.is_too_new:
+        return f"this ganger needs {REVISION}: upgrade ganger"
+    if version.is_outdated:
+        return f"this ganger needs {REVISION}: run `{hint_command('db upgrade')}`"
+    return "up to date" if version.revision == REVISION else _NEWER_BUT_USABLE
+
+
+def _print_requirements(version: "StoreVersion") -> None:
+    from ganger.cli.text.tables import print_table
+
+    if not version.requirements:
+        print("This store does not name its oldest release yet.")
+        return
+    print(f"The oldest release that may use this store is {max(version.requirements).release}.")
+    rows = [[str(release), feature] for release, feature in sorted(version.requirements, reverse=True)]
+    print_table(["RELEASE", "NEEDED FOR"], rows)
 
 
 def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
