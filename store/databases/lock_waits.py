@@ -10,6 +10,7 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from datetime import datetime
 from pathlib import Path
 from threading import Event, Thread
 from typing import Final
@@ -28,11 +29,10 @@ RETRY_S: Final = 1.0
 _WATCH_INTERVAL_S: Final = 0.04
 
 _BLOCKERS: Final = """
-SELECT virtualtransaction, pid, application_name, usename, host(client_addr) AS host,
-    extract(epoch FROM clock_timestamp() - xact_start)::int AS age_s
+SELECT virtualtransaction, pid, application_name, usename, host(client_addr), xact_start AT TIME ZONE 'UTC'
 FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE pid = ANY(pg_blocking_pids(%s)) ORDER BY pid
 """
-"""Any role sees the process, its name and its role. Host and age are NULL for the sessions of other roles."""
+"""Any role sees the process, its name and its role. Host and time are NULL for the sessions of other roles."""
 
 _ANY_RUNS: Final = "SELECT EXISTS (SELECT FROM pg_locks WHERE virtualtransaction = ANY(%s))"
 
@@ -128,14 +128,16 @@ class _SessionBlockers:
             ended.wait(_WATCH_INTERVAL_S)
 
 
-def _describe_session(pid: int, program: str, role: str | None, host: str | None, age_s: int | None) -> str:
+def _describe_session(
+    pid: int, program: str, role: str | None, host: str | None, began: datetime | None
+) -> str:
     facts = [f"PostgreSQL process {pid}"]
     if role:
         facts.append(f"role {role}")
     if host:
         facts.append(f"from {host}")
-    if age_s:
-        facts.append(f"in a transaction for {age_s} s")
+    if began:
+        facts.append(f"in a transaction since {began:%Y-%m-%dT%H:%M:%SZ}")
     return f"{program or 'a session'} ({', '.join(facts)})"
 
 

@@ -128,6 +128,8 @@ AND NOT EXISTS ({UNMET_REQUIREMENTS})
 RETURNING id
 """
 
+_EVENT_ARRAYS = "unnest(%b::bigint[], %b::text[], %b::bigint[], %b::bytea[], %b::bytea[])"
+
 _WRITE_EVENTS = f"""
 WITH moved AS ({_MOVE_HEAD}),
 added_objects AS (
@@ -136,14 +138,18 @@ added_objects AS (
 ),
 added_events AS (
     INSERT INTO events (stream_id, position, type, at_us, line, hash)
-    SELECT moved.id, new.* FROM moved,
-        unnest(%b::bigint[], %b::text[], %b::bigint[], %b::bytea[], %b::bytea[]) AS new
+    SELECT moved.id, new.* FROM moved, {_EVENT_ARRAYS} AS new
 ),
 added_subjects AS (
     INSERT INTO subjects (stream_id, object_id, position)
     SELECT moved.id, new.* FROM moved, unnest(%b::bigint[], %b::bigint[]) AS new
 )
 """
+
+_WRITE_ONE_EVENT = _WRITE_EVENTS.replace(
+    _EVENT_ARRAYS, "(VALUES (%b::bigint, %b::text, %b::bigint, %b::bytea, %b::bytea))"
+)
+"""Arrays of one element would slow down both the driver and the server."""
 
 _WRITE_KEYS = """,
 added_keys AS (
@@ -388,13 +394,15 @@ def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | 
 
 def _write_in_one_statement(connection: Connection, rows: RowsToWrite) -> bool:
     """Insert the rows and advance the stream's head in one statement; False if the head had changed."""
+    events = compress_rows(rows.events)
+    is_single = len(events) == 1
     parameters = [
         *_head_update_sql_parameters(rows),
         *_rows_to_columns(rows.objects, 3),
-        *_rows_to_columns(compress_rows(rows.events), 6),
+        *(events[0][1:] if is_single else _rows_to_columns(events, 6)),
         *_rows_to_columns(rows.subjects, 3),
     ]
-    statement = _WRITE_EVENTS
+    statement = _WRITE_ONE_EVENT if is_single else _WRITE_EVENTS
     if rows.keys:  # rare, and a part without rows costs time, too
         statement += _WRITE_KEYS
         parameters += _rows_to_columns(rows.keys, 5)

@@ -58,7 +58,7 @@ _STREAM_ROW = (
     "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten, damage FROM streams WHERE name = ?"
 )
 _MOVE_HEAD = (
-    "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ?"
+    "UPDATE OR FAIL streams SET position = ?, hash = ?, at_us = ?, objects = ?"
     f" WHERE id = ? AND NOT EXISTS ({UNMET_REQUIREMENTS})"
 )
 _ADD_REQUIREMENT = "INSERT OR IGNORE INTO requirements (feature, major, minor, patch) VALUES (?, ?, ?, ?)"
