@@ -32,7 +32,7 @@ _BLOCKERS: Final = """
 SELECT virtualtransaction, pid, application_name, usename, host(client_addr), xact_start AT TIME ZONE 'UTC'
 FROM pg_stat_activity JOIN pg_locks USING (pid) WHERE pid = ANY(pg_blocking_pids(%s)) ORDER BY pid
 """
-"""Any role sees the process, its name and its role. Host and time are NULL for the sessions of other roles."""
+"""Any role sees the process, its name and its role. Host and time are NULL for other roles."""
 
 _ANY_RUNS: Final = "SELECT EXISTS (SELECT FROM pg_locks WHERE virtualtransaction = ANY(%s))"
 

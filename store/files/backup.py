@@ -486,8 +486,8 @@ def _parse_header(line: bytes) -> _Header:
     if claim.format != FORMAT:
         raise BadBackup(_NO_BACKUP)
     raise BadBackup(
-        f"this backup has format version {claim.version}, this ganger reads version {_format_version(oldest)}:"
-        " use a newer ganger"
+        f"this backup has format version {claim.version}, this ganger reads version"
+        f" {_format_version(oldest)}: use a newer ganger"
     )
 
 

@@ -7,6 +7,7 @@ import pytest
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import VERSIONS
 from ganger.domain.state.snapshots.codec import READABLE_FORMATS
+from ganger.schedule.leading import LeaderCandidate
 from ganger.store.append import EventBatch
 from ganger.store.databases.postgres import MIN_COPY_EVENTS
 from ganger.store.engine import store_version
@@ -81,3 +82,13 @@ def test_an_append_notices_a_requirement_that_is_committed_during_its_transactio
         EventLog(postgres_store, "default").append_all([], expected=7, catch_up=catch_up)
     with postgres_store.engine.begin() as connection:
         assert connection.exec_driver_sql("SELECT count(*) FROM events").scalar() == 0
+
+
+def test_an_idle_leader_notices_a_later_release_by_its_heartbeat(sqlite_store):
+    lead = LeaderCandidate(sqlite_store, "default", "old", lambda: 0).try_acquire_lease()
+    with sqlite_store.engine.begin() as other:
+        add_requirements(other, [Requirement(Release(99, 0, 0), "a novelty")])
+    lead.renew()
+    assert not lead.is_leading()
+    with pytest.raises(StoreUpgraded):
+        lead.raise_if_lost()

@@ -19,7 +19,7 @@ from ganger.domain.log.envelope import Draft
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.append import Appended
 from ganger.store.engine import Store, open_store
-from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly
+from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly, StoreUpgraded
 from ganger.store.leases import acquire, leases_of_streams_with_work
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
@@ -257,7 +257,9 @@ def test_kubelet_update_is_retried_after_store_failure(
     assert server.cluster("a").state.pods["default/p"].phase == "Running"
 
 
-@pytest.mark.parametrize("error", [CorruptLog("wrong", position=2), StoreDamaged("the file is damaged")])
+@pytest.mark.parametrize(
+    "error", [CorruptLog("wrong", position=2), StoreDamaged("the file is damaged"), StoreUpgraded("too new")]
+)
 def test_corrupt_log_or_damaged_store_ends_that_worker_permanently(error: Exception, two: Store) -> None:
     server = FailingServer(two, error)
     _pass_time(3, server)
