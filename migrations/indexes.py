@@ -1,4 +1,7 @@
-"""Creates an index in a migration, unless an administrator has built it before, as with CONCURRENTLY."""
+"""Creates an index in a migration, unless an administrator has built it before, as with CONCURRENTLY.
+
+A migration should do that before any ALTER TABLE, which locks readers out until the commit.
+"""
 
 import logging
 import re

@@ -2,6 +2,8 @@
 
 The transaction that first writes such a feature adds it to the store's table `requirements`, with its
 release. A program may use a store unless a row names a later release than its own (decision 68).
+
+A new entry names the next release, except for a migration that earlier releases can ignore.
 """
 
 import re
