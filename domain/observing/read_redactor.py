@@ -91,7 +91,8 @@ _PARTS: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[^./-]")
 _FIGURE: Final = re.compile(
     r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+|\d{1,5}/\d{1,5}"
 )
-_RESOURCE: Final = re.compile(r"(?:requests\.|limits\.|count/|OutOf)\S+|[^/.]+\.[^/]+/gpu")
+_BEFORE_RESOURCE: Final = re.compile(r"^(?:requests\.|limits\.|count/|OutOf)")
+_NATIVE_RESOURCE: Final = re.compile(r"cpu|memory|(?:ephemeral-)?storage|hugepages-\d+[KMG]i")
 _POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
 _SCHEDULER_MESSAGE: Final = re.compile(r"\d+/\d+ nodes are available: | to appear in scheduling queue")
 """The forms of kube-scheduler's verdicts. Any other verdict is free text, and is removed as a whole."""
@@ -227,6 +228,8 @@ class ReadRedactor(Redactor):
     def _redact_text_by_field_rule(self, text: str, rule: Fields | FieldContent, field: str) -> str:
         if rule is FieldContent.TEXT or (field in ("reason", "type") and not _REASON.fullmatch(text)):
             return self._redact_message(text)
+        if field == "coveredResources":
+            self.resources.add(text)
         if rule in (FieldContent.PLAIN, FieldContent.WORD) or (
             field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT
         ):
@@ -245,6 +248,7 @@ class ReadRedactor(Redactor):
         try:
             match rule:
                 case FieldContent.AMOUNTS:
+                    self.resources.update(value)
                     return {self._redact_resource_name(name): amount for name, amount in value.items()}
                 case FieldContent.NAMES_BY_RESOURCE:
                     return {
@@ -296,12 +300,24 @@ class ReadRedactor(Redactor):
         before = match.string[max(match.start() - len("Insufficient "), 0) : match.start()]
         if before.endswith("taint {"):
             return self.redact_label_key(word)
-        if _STORAGE_CLASS_INFIX in word or _RESOURCE.fullmatch(word) or before == "Insufficient ":
+        if self._is_resource(word, before):
             return self._redact_resource_name(word)
         if _is_kubernetes_word(word) or (word.isdecimal() and before.endswith("=")):
             return word
         kind, slash, name = word.partition("/")
         return f"{kind}/{self.name(name)}" if slash and kind in ("machine", "nodeclaim") else self.name(word)
+
+    def _is_resource(self, word: str, before: str) -> bool:
+        """Return whether a word of a message is a resource of Kubernetes or of the log, or a quota for it.
+
+        Its form is not enough: `registry.example/gpu` can be an image. A plain word can also be a name.
+        """
+        quota = word.split(_STORAGE_CLASS_INFIX, 1)[-1]
+        name = _BEFORE_RESOURCE.sub("", quota)
+        if name == word and "/" not in word and before != "Insufficient ":
+            return False
+        is_native = name in _KINDS or _NATIVE_RESOURCE.fullmatch(name) is not None
+        return is_native or word in self.resources or name in self.resources
 
 
 def _is_kubernetes_word(word: str) -> bool:

@@ -200,6 +200,8 @@ class Redactor:
         selected: Container[str] = (),
         gpu_classes: Collection[str] = (),
     ) -> None:
+        self.resources: set[str] = set()
+        """The names of resources that the redacted objects keep."""
         self._gpu_classes = gpu_classes
         self._names = names
         self._numeric = numeric
@@ -488,6 +490,7 @@ class Redactor:
 
     def _redact_mapping(self, field: str, value: dict[str, Any]) -> dict[str, Any]:
         if field in _MAPS_OF_AMOUNTS:
+            self.resources.update(value)
             return value
         if field in _MAPS_OF_TEXTS:
             return {

@@ -114,7 +114,9 @@ def build_redactor(
         selected.update(words_in_device_selectors(payload))
         for_gpus.update(gpu_device_class_names(payload))
     extended = assign_pseudonyms(codes, collector.pieces)
-    return rules(Pseudonyms(extended), numeric, selected, for_gpus), extended
+    redactor = rules(Pseudonyms(extended), numeric, selected, for_gpus)
+    redactor.resources = collecting.resources  # a message can name a resource before any object does
+    return redactor, extended
 
 
 def _payloads_with_actors(log: EventLog, saved: State, last: int) -> Iterator[tuple[Payload, str]]:

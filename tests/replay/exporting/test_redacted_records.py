@@ -82,3 +82,16 @@ def test_state_cannot_be_rebuilt_if_any_carried_event_is_missing(sqlite_store: S
     assert can_be_rebuilt(state, events)
     for missing in events:
         assert not can_be_rebuilt(state, [each for each in events if each is not missing])
+
+
+@pytest.mark.parametrize("prefix", ["", "requests.", "limits.", "count/", "OutOf", "Insufficient "])
+def test_a_message_keeps_only_the_resources_of_the_log(sqlite_store: Store, prefix: str) -> None:
+    offering = node("n1")
+    offering["status"]["allocatable"]["vendor.example/gpu"] = "8"
+    lookalikes = ("registry.secret.example/gpu", "secretive", "fast.storageclass.storage.k8s.io/secret")
+    words = ", ".join(prefix + each for each in ("vendor.example/gpu", "memory", *lookalikes))
+    record = Advising(sqlite_store, refused(pod("a"), f"0/1 nodes are available: {words}."))
+    record.see(offering)
+    (waiting,) = _redacted_copy(record.cluster, "shared", {}).state.pods.values()
+    assert waiting.condition is not None
+    assert f"{prefix}vendor.example/gpu, {prefix}memory, " in waiting.condition.message
