@@ -101,6 +101,8 @@ def create_app(
     set_plugin_loader(load_installed_plugin)
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
+    if app.state.policy.authority is not None:
+        clusters.index_names()
     app.state.title = title
     app.state.slots = ServerConcurrencyLimits()
     ganger_routers = (

@@ -18,7 +18,7 @@ from ganger.api.kubernetes.watch_stream import WatchBroadcaster
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.monitoring.metrics import DamageMetrics, Metrics
 from ganger.api.pages.page_cache import PageCache
-from ganger.api.tenants.names import NameIndex
+from ganger.api.tenants.read_names import ReadNames
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
@@ -62,7 +62,6 @@ class ServedCluster:
     trials: RemedySimulator
     pages: PageCache
     examinations: ExaminationCache = field(default_factory=ExaminationCache)
-    names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
 
     def as_user(self, user: str | None) -> "ServedCluster":
@@ -98,6 +97,9 @@ class Clusters:
         self.metrics = Metrics()
         self.verifier = BackgroundVerifier(store)
         self.metrics.current.register(DamageMetrics(self.verifier))
+        self.indexes_names = False
+        self.names: dict[str, ReadNames] = {}
+        """By cluster, the index with which answers to tenants are filtered; see `index_names`."""
         self._clock = clock
         self._schedules = work
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
@@ -138,6 +140,14 @@ class Clusters:
                 self.store.change_feed.reset_rewound_streams()
                 served = self._open[name] = self._build_served_cluster(served.cluster, served.requests)
             return served
+
+    def index_names(self) -> None:
+        """From now on, index the names in all that is read. Call it before a user with a token is served."""
+        self.indexes_names = True
+        for name, opening in self._opening.copy().items():
+            with opening:
+                if name in self._open and name not in self.names:
+                    self.names[name] = ReadNames(self._open[name].cluster)
 
     def end_watches(self) -> None:
         """End all open watches and event streams."""
@@ -196,6 +206,8 @@ class Clusters:
         return cluster
 
     def _start_serving(self, cluster: Cluster) -> ServedCluster:
+        if self.indexes_names:
+            self.names[cluster.log.stream] = ReadNames(cluster)
         self.metrics.add_cluster(cluster)
         return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
 

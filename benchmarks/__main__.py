@@ -20,6 +20,7 @@ MODULES = {
     "history": ("P17", "P18"),
     "blame": ("P153", "P154"),
     "rejections": ("P150", "P151", "P152"),
+    "tenants": ("P196", "P197"),
     "old_log": ("P180",),
     "prune": ("P194", "P195"),
     "preemption": ("P22",),

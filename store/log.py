@@ -81,6 +81,8 @@ class EventLog:
     """
 
     _is_followed = False
+    on_read: Callable[[StoredEvent], None] | None = None
+    """Gets each event that is read, before the reader does. A scan does not call it."""
 
     def __init__(self, store: "Store", stream: str, *, is_followed: bool = False) -> None:
         self.store = store
@@ -554,6 +556,8 @@ class EventLog:
         """Yield the events up to a damaged one, which is raised. See `skipping_damage` for `may_skip`."""
         for each in found:
             if isinstance(each, StoredEvent):
+                if self.on_read is not None:
+                    self.on_read(each)
                 yield each
                 continue
             self.store.suspected_damage.add((self.stream, each.position))

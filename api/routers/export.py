@@ -3,6 +3,7 @@
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Iterable, Iterator
+from copy import copy
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Depends, Query, Request
@@ -67,9 +68,11 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
         raise bad_value_error("until", until, f"must not be before since, {since}")
     with cluster.log.consistent_view() as frozen:
         verify_log_start(frozen)
+    unindexed = copy(cluster.log)
+    unindexed.on_read = None  # no tenant gets these events
     # The events are read in short transactions, so a slow client does not block the database.
     _, lines = head_and_export_lines(
-        cluster.log, beginning=build_start_with_older_events(cluster, begin), until=end
+        unindexed, beginning=build_start_with_older_events(cluster, begin), until=end
     )
     reply = _StreamWithSendTimeout(
         _join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"}

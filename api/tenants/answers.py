@@ -19,16 +19,30 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.access import ACCESS_KEY, CLUSTER_KEY, ResourceRight, user_access_of
+from ganger.api.access import (
+    ACCESS_KEY,
+    CLUSTER_KEY,
+    UNRESTRICTED,
+    ResourceRight,
+    list_pods_right,
+    user_access_of,
+)
 from ganger.api.errors import error_response
+from ganger.api.tenants.cluster_wide import (
+    claiming_namespace,
+    is_queue,
+    is_volume,
+    mapping_at,
+    without_chosen_namespaces,
+)
 from ganger.api.tenants.common_words import WORD
-from ganger.api.tenants.names import NameIndex, namespace_of
+from ganger.api.tenants.names import NameIndex
+from ganger.api.tenants.read_names import ReadNames
 from ganger.api.tenants.texts import ErrorTextRedactor, PageLink, TextRedactor, humanize_hidden_names
 from ganger.domain.errors import Forbidden, GangerError
-from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
+from ganger.domain.findings.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
-from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT
 
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _RedactingResponse, if it has one."""
@@ -57,7 +71,11 @@ class TenantFilter:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if ACCESS_KEY not in scope or user_access_of(scope).sees_all or _UNFILTERED.fullmatch(scope["path"]):
+        access = scope.get(ACCESS_KEY, UNRESTRICTED)
+        clusters = scope["app"].state.clusters
+        if access.user is not None and not clusters.indexes_names:  # the policy was set after `create_app`
+            await run_in_threadpool(clusters.index_names)
+        if access.sees_all or _UNFILTERED.fullmatch(scope["path"]):
             await self._app(scope, receive, send)
             return
         answer = scope[_ANSWER] = _RedactingResponse(scope, receive, send)
@@ -89,14 +107,25 @@ def make_visibility_predicate(request: Mapping[str, Any]) -> Callable[[str], boo
     That function can block, so call it in a thread and without holding a lock.
     """
     access = user_access_of(request)
+    if access.sees_all:
+        return always_visible
+    index = _names_of(request) or NameIndex()
 
     def can_see_object(subject: str) -> bool:
-        if Ref.parse(subject).kind in CROSS_NAMESPACE_KINDS or subject == STATUS_SUBJECT:
-            return access.sees_all
-        home = namespace_of(subject)
-        return home is None or access.can_see_namespace(home)
+        # To look for a volume, or to be told to change it, a user needs a cluster-wide right.
+        return not is_volume(subject) and index.may_see(subject, access.can_see_namespace)
 
     return can_see_object
+
+
+def _cluster_name_of(request: Mapping[str, Any]) -> str:
+    return str(request.get(CLUSTER_KEY, request["app"].state.clusters.default))
+
+
+def _names_of(request: Mapping[str, Any]) -> ReadNames | None:
+    """Return the index of the request's cluster; None if the server has never opened that cluster."""
+    names: Mapping[str, ReadNames] = request["app"].state.clusters.names
+    return names.get(_cluster_name_of(request))
 
 
 class _RedactingResponse:
@@ -109,30 +138,38 @@ class _RedactingResponse:
         self._asked = {
             each.namespace for each in self._access.rights_granted_so_far() if isinstance(each, ResourceRight)
         }
-        self._cluster = scope.get(CLUSTER_KEY, scope["app"].state.clusters.default)
+        self._cluster = _cluster_name_of(scope)
         self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
         self._start: Message = {}
         self._is_stream = False
         self._unsent = b""
 
     def make_text_redactor(self, *, is_refusal: bool) -> TextRedactor:
-        """Build a redactor from the names now in the log. Call it after reading the response's data."""
-        served = self._scope["app"].state.clusters.get_if_open(self._cluster)
-        index = NameIndex() if served is None else served.names.catch_up(served.cluster.log)
+        """Build a redactor from the names that were read. Call it after reading the response's data."""
+        index = _names_of(self._scope)
         sees = partial(self._can_see_namespace, index)
         if not is_refusal:
-            return TextRedactor(index, sees, self._cluster)
+            if index is not None:
+                index.forget_pruned_names()
+                for namespace in self._asked:
+                    index.read_manifests_of(namespace)
+            return TextRedactor(index or NameIndex(), sees, self._cluster)
         written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
         return ErrorTextRedactor(sees, self._cluster, set(written))
 
-    def _can_see_namespace(self, index: NameIndex, namespace: str) -> bool:
+    def _can_see_namespace(self, index: ReadNames | None, namespace: str) -> bool:
         """Return whether the user may see a namespace. That of an authorized request is always visible.
 
         Kubernetes is asked for access only to namespaces that occur in the log.
         """
-        return namespace in self._asked or (
-            index.is_namespace(namespace) and self._access.can_see_namespace(namespace)
-        )
+        if namespace in self._asked:
+            return True
+        if index is None or not index.is_namespace(namespace):
+            return list_pods_right(namespace) in self._access.rights_granted_so_far()
+        if not self._access.can_see_namespace(namespace):
+            return False
+        index.read_manifests_of(namespace)
+        return True
 
     async def receive(self) -> Message:
         message = await self._receive()
@@ -280,13 +317,30 @@ def _redact_fields(fields: Mapping[str, Any], texts: TextRedactor, *, hidden: bo
             else _redact_all_but_amounts(each, texts)
             for name, each in fields.items()
         }
+    as_written = _UNFILTERED_FIELDS if "metadata" in fields else ("apiVersion",)
+    return {
+        name: each if name in as_written else redact_value(each, texts)
+        for name, each in {**fields, **_replace_revealing_fields(fields, texts)}.items()
+    }
+
+
+def _replace_revealing_fields(fields: Mapping[str, Any], texts: TextRedactor) -> dict[str, Any]:
+    """Return new values for the fields of a visible record in which hiding single words is not enough."""
+    replaced: dict[str, Any] = {}
     if "source" in fields and isinstance(fields.get("lacks"), list):
         # ClusterObserved names the namespace which was read, and quotes errors of the API server.
-        fields = {**fields, "lacks": _redact_all_but_amounts(fields["lacks"], texts)}
+        replaced["lacks"] = _redact_all_but_amounts(fields["lacks"], texts)
     if "source" in fields and isinstance(scope := fields.get("scope"), dict) and "namespaces" in scope:
-        fields = {**fields, "scope": {**scope, "namespaces": [HIDDEN]}}
-    as_written = _UNFILTERED_FIELDS if "metadata" in fields else ("apiVersion",)
-    return {name: each if name in as_written else redact_value(each, texts) for name, each in fields.items()}
+        replaced["scope"] = {**scope, "namespaces": [HIDDEN]}
+    metadata = mapping_at(fields, "metadata")
+    if "spec" in fields and "uid" in metadata and "namespace" not in metadata:
+        replaced["spec"] = without_chosen_namespaces(fields["spec"])
+    if fields.get("field") == "spec.namespaceSelector":
+        replaced |= {side: HIDDEN for side in ("before", "after") if fields.get(side)}
+    commands = fields.get("commands")
+    if isinstance(commands, list | tuple) and redact_value(commands, texts) != commands:
+        replaced["commands"] = ()  # a command with a gap cannot be run
+    return replaced
 
 
 def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextRedactor) -> bool:
@@ -296,13 +350,13 @@ def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextRedactor) -> b
         return any(map(texts.is_hidden_object, fields["subjects"])) or _is_about_hidden_object(facts, texts)
     if "error" in fields and fields.get("kind") in (PERSISTENT_VOLUME.name, VOLUME_ATTACHMENT.name):
         return True  # it could not be read, so its claim is not known
+    if "error" in fields and str(fields.get("kind")).partition(".")[0] in QUEUE_KINDS:
+        return True  # the error can quote its selector
     namespace = fields.get("namespace")
     if fields.get("kind") == NAMESPACE.name:
-        namespace = (_mapping_field_or_empty(fields, "metadata") or fields).get("name") or fields.get("key")
+        namespace = (mapping_at(fields, "metadata") or fields).get("name") or fields.get("key")
     if fields.get("kind") == PERSISTENT_VOLUME.name:
-        namespace = _mapping_field_or_empty(_mapping_field_or_empty(fields, "spec"), "claimRef").get(
-            "namespace"
-        )
+        namespace = claiming_namespace(fields)
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
@@ -312,17 +366,12 @@ def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextRedactor) -> b
     )
 
 
-def _mapping_field_or_empty(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
-    part = fields.get(name)
-    return part if isinstance(part, Mapping) else {}
-
-
 def _redact_all_but_amounts(value: Any, texts: TextRedactor) -> Any:
     """Redact everything in `value` except numbers, resource amounts and visible object references."""
     if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):
-        is_reference = texts.namespace_of_reference(value) and (
+        is_reference = (texts.namespace_of_reference(value) or is_queue(value)) and (
             texts.is_hidden_object(value) or _PLAIN_REFERENCE.fullmatch(value)
         )
         return texts(value) if not value or is_reference or _NODE_OR_AMOUNT.fullmatch(value) else HIDDEN

@@ -3,18 +3,28 @@
 import re
 import threading
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
-from typing import Final, Self
+from typing import Final
 
 import msgspec
 
+from ganger.api.tenants.cluster_wide import (
+    KINDS_IN_QUEUES,
+    claiming_namespace,
+    is_queue,
+    is_volume,
+    needs_cluster_wide_right,
+    queue_named_by,
+    texts_choosing_namespaces,
+    without_chosen_namespaces,
+)
 from ganger.api.tenants.common_words import WORD, may_be_name
-from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
-from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
+from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
-from ganger.domain.workloads.read_kinds.autoscaler_status import STATUS_SUBJECT
-from ganger.store.log import EventLog
+
+CLUSTER_WIDE: Final = ""
+"""The owner of the words that concern every user."""
 
 _EMPTY_JSON: Final = msgspec.Raw(b"")
 _FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?>(?:[^"\\]++|\\.)*)")')
@@ -36,8 +46,14 @@ class _NamingManifest(msgspec.Struct):
     spec: msgspec.Raw = _EMPTY_JSON
     status: msgspec.Raw = _EMPTY_JSON
 
+    def decode(self) -> dict[str, object]:
+        parts = msgspec.structs.asdict(self)
+        return {name: msgspec.json.decode(part) for name, part in parts.items() if part}
+
 
 class _NamingPayload(msgspec.Struct):
+    kind: str = ""
+    key: str = ""
     object: _NamingManifest | None = None
     victims: tuple[str, ...] = ()
 
@@ -57,21 +73,10 @@ def namespace_of(subject: str) -> str | None:
     return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
 
 
-def needs_cluster_wide_right(subject: str) -> bool:
-    """Return whether the object is visible only to users who may see all namespaces.
+class _OwnerWords:
+    """The words in one owner's manifests and messages.
 
-    False for a PersistentVolume, which the namespaces that claim it may see too.
-    """
-    if subject == STATUS_SUBJECT:
-        return True  # a provider's error can name an account
-    kind, slash, _ = subject.partition("/")
-    return bool(slash) and kind in CROSS_NAMESPACE_KINDS and kind != PERSISTENT_VOLUME.name
-
-
-class _NamespaceWords:
-    """The words in one namespace's manifests and messages.
-
-    Each namespace has its own size limit, so that one tenant cannot use up the limit of another.
+    Each owner has its own size limit, so that one tenant cannot use up the limit of another.
     """
 
     def __init__(self) -> None:
@@ -83,130 +88,179 @@ class _NamespaceWords:
     def add_free_text(self, document: bytes, position: int) -> None:
         """Index the words of all messages and reasons in `document`, which is JSON."""
         if texts := list(map(msgspec.json.decode, _FREE_TEXT.findall(document))):
-            self.told.add(
-                self._possible_names_of_others(chain.from_iterable(map(WORD.finditer, texts))), position
-            )
+            self.add_told(texts, position)
             self.told_alone.add(
                 self._possible_names_of_others(filter(None, map(WORD.fullmatch, texts))), position
             )
+
+    def add_told(self, texts: Iterable[str], position: int) -> None:
+        """Index the words of texts which a sentence can quote."""
+        self.told.add(
+            self._possible_names_of_others(chain.from_iterable(map(WORD.finditer, texts))), position
+        )
 
     def _possible_names_of_others(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
         return (found[0] for found in words if not self.own.has(found[0]) and may_be_name(found))
 
 
 class NameIndex:
-    """Indexes which namespaces use which words in a log, including deleted objects. `catch_up` fills it."""
+    """Indexes which owners use which words. Events can be added in any order, and by several threads.
+
+    An owner is a namespace, the subject of a queue, or `CLUSTER_WIDE`. The argument `sees` tells whether the
+    user may see a namespace.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._position = 0
-        self._begins_after = 0
-        self._shared = BoundedWordSet()
-        self._namespaces: defaultdict[str, _NamespaceWords] = defaultdict(_NamespaceWords)
-        self._claimants: dict[str, dict[str, int]] = {}
+        self._owners: defaultdict[str, _OwnerWords] = defaultdict(_OwnerWords)
+        self._users: dict[str, dict[str, int]] = {}
+        """By the subject of a volume or a queue: the owners which have used it, with their last positions."""
 
-    def catch_up(self, log: EventLog) -> Self:
-        """Index the new events of `log`, and return the index."""
-        with self._lock:
-            if (
-                self._begins_after < log.position_before_start()
-                and (beginning := log.read_start_with_events()) is not None
-            ):
-                self._position = max(self._position, beginning.head.position)
-                for line in beginning.carried:
-                    self._index_event(line)
-                self._forget_before(self._begins_after)
-                self._begins_after = beginning.head.position
-            for event in log.read(self._position):
-                self._index_event(event.line)
-                self._position = event.position
-        return self
+    def may_see(self, subject: str, sees: Callable[[str], bool]) -> bool:
+        """Return whether a user who does not see all namespaces may see an object.
+
+        A volume needs all the namespaces that have claimed it. A queue needs one namespace that has used it,
+        or has used a queue below it.
+        """
+        if needs_cluster_wide_right(subject):
+            return False
+        if (namespace := namespace_of(subject)) is not None:
+            return sees(namespace)
+        if is_queue(subject):
+            return any(map(sees, self._namespaces_using(subject)))
+        return all(map(sees, self._namespaces_using(subject)))
 
     def is_namespace(self, word: str) -> bool:
-        return word in self._namespaces
+        return word != CLUSTER_WIDE and not is_queue(word) and word in self._owners
 
     def is_cluster_wide_word(self, word: str) -> bool:
-        """Return whether the word occurs in the manifest of a cluster-scoped object."""
-        return self._shared.has(word)
+        """Return whether the word occurs in the manifest of an object that every user may see."""
+        words = self._owners.get(CLUSTER_WIDE)
+        return words is not None and words.own.has(word)
 
-    def namespaces_using_word(self, word: str) -> list[str]:
-        return [name for name, words in self._namespaces.copy().items() if words.own.has(word)]
+    def owners_using_word(self, word: str) -> list[str]:
+        return [name for name, words in self._owners.copy().items() if words.own.has(word)]
 
-    def namespaces_with_message_word(self, word: str, *, alone: bool = False) -> list[str]:
-        """Return the namespaces in which a status message may contain the word.
+    def owners_with_message_word(self, word: str, *, alone: bool = False) -> list[str]:
+        """Return the owners about whose objects a message may contain the word.
 
         If `alone` is set, the word must be the whole message.
         """
         return [
             name
-            for name, words in self._namespaces.copy().items()
+            for name, words in self._owners.copy().items()
             if (words.told_alone if alone else words.told).may_have(word)
         ]
 
-    def namespaces_claiming_volume(self, subject: str) -> list[str]:
-        """The namespaces which have ever claimed a PersistentVolume."""
-        return list(self._claimants.get(subject, ()))
+    def add_namespace(self, namespace: str, position: int) -> None:
+        with self._lock:
+            self._words_of(namespace, position)
 
-    def _forget_before(self, position: int) -> None:
-        """Drop the words that were last seen before a log position.
+    def add_messages(self, namespace: str, document: bytes, position: int) -> None:
+        """Index the messages and reasons in `document`, which is JSON about an object of `namespace`."""
+        with self._lock:
+            self._words_of(namespace, position).add_free_text(document, position)
 
-        The caller passes the position of the previous log pruning, since responses may still need later
-        words.
-        """
-        self._shared.forget_before(position)
-        for name, words in self._namespaces.copy().items():
-            if words.last_seen < position:
-                del self._namespaces[name]
-            for each in (words.own, words.told, words.told_alone):
-                each.forget_before(position)
-        self._claimants = {
-            volume: left
-            for volume, seen in self._claimants.items()
-            if (left := {name: last for name, last in seen.items() if last >= position})
-        }
-
-    def _mark_seen_and_get_words(self, namespace: str) -> _NamespaceWords:
-        words = self._namespaces[namespace]
-        words.last_seen = self._position
-        return words
-
-    def _index_event(self, line: bytes) -> None:
+    def add_event(self, line: bytes, position: int) -> None:
+        """Index a line of the log. Raises msgspec.DecodeError."""
         event = _decode(line)
-        if home := _claim_ref_namespace(event):
-            self._claimants.setdefault(event.subjects[0], {})[home] = self._position
+        with self._lock:
+            home = self._add_subjects(event, position)
+            if home != CLUSTER_WIDE and event.type == VerdictObserved.__name__:
+                self._words_of(home, position).add_free_text(line, position)
+            # An attachment has no namespace, but the name of its volume must stay in that of the claim.
+            if event.payload.object is None or needs_cluster_wide_right(event.subjects[0]):
+                return
+            if event.type == ObjectObserved.__name__:
+                self._add_read_object(event.payload, line, position)
+            else:
+                self._add_manifest(event.subjects[0], event.payload.object, home, position)
+
+    def _add_subjects(self, event: _NamingLine, position: int) -> str:
+        """Index the names of the event's objects, and return the event's namespace or `CLUSTER_WIDE`."""
+        home = CLUSTER_WIDE
         for subject in (*(f"Pod/{key}" for key in event.payload.victims), *event.subjects):
             if namespace := namespace_of(subject):
                 home = namespace
-                self._mark_seen_and_get_words(home).own.add(subject.split("/", 2)[1:], self._position)
-        if home is not None and event.type == VerdictObserved.__name__:
-            self._mark_seen_and_get_words(home).add_free_text(line, self._position)
-        # An attachment has no namespace, but the name of its volume must stay in that of the claim.
-        if (manifest := event.payload.object) is None or needs_cluster_wide_right(event.subjects[0]):
-            return
-        if home is None:
-            self._shared.add(_words_in(manifest.metadata, manifest.spec, manifest.status), self._position)
-        elif event.type == ObjectObserved.__name__:
-            # These kinds are trimmed to declared fields. So only a message can name other namespaces.
-            own = _words_in(manifest.metadata, manifest.spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
-            missing = _MISSING_HERE.findall(line) if _OF_KUBELET.search(line) else ()
-            self._mark_seen_and_get_words(home).own.add(
-                chain(own, map(bytes.decode, missing)), self._position
-            )
-            self._mark_seen_and_get_words(home).add_free_text(line, self._position)
+                self._words_of(home, position).own.add(subject.split("/", 2)[1:], position)
+            elif is_queue(subject):
+                self._add_queue_name(subject, position)
+        return home
+
+    def _add_manifest(self, subject: str, manifest: _NamingManifest, home: str, position: int) -> None:
+        if is_volume(subject) and (claimant := claiming_namespace(manifest.decode())):
+            home = claimant
+            self._add_user(subject, home, position)
+        words = self._words_of(home, position)
+        if home == CLUSTER_WIDE:
+            words.own.add(_words_in(manifest.metadata, manifest.spec, manifest.status), position)
         else:
             # The words of its status are not its own: there a scheduler can name objects of other namespaces.
-            self._mark_seen_and_get_words(home).own.add(
-                _words_in(manifest.metadata, manifest.spec), self._position
-            )
-            self._mark_seen_and_get_words(home).add_free_text(bytes(manifest.status), self._position)
+            words.own.add(_words_in(manifest.metadata, manifest.spec), position)
+            words.add_free_text(bytes(manifest.status), position)
 
+    def _add_read_object(self, payload: _NamingPayload, line: bytes, position: int) -> None:
+        """Index an object that is trimmed to declared fields. Only messages and selectors can name others."""
+        manifest = payload.object or _NamingManifest()
+        subject = f"{payload.kind.partition('.')[0]}/{payload.key}"
+        owner = namespace_of(subject)
+        spec = bytes(manifest.spec)
+        if owner is None:
+            owner = subject if is_queue(subject) else CLUSTER_WIDE
+            fields = manifest.decode().get("spec")
+            self._words_of(CLUSTER_WIDE, position).add_told(texts_choosing_namespaces(fields), position)
+            spec = msgspec.json.encode(without_chosen_namespaces(fields))
+        words = self._words_of(owner, position)
+        own = _words_in(manifest.metadata, spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
+        missing = _MISSING_HERE.findall(line) if _OF_KUBELET.search(line) else ()
+        words.own.add(chain(own, map(bytes.decode, missing)), position)
+        words.add_free_text(line, position)
+        if payload.kind in KINDS_IN_QUEUES and (queue := queue_named_by(payload.kind, manifest.decode())):
+            self._add_user(queue, owner, position)
+            if is_queue(owner):  # a cohort need not be an object
+                self._add_queue_name(queue, position)
 
-def _claim_ref_namespace(event: _NamingLine) -> str | None:
-    """The namespace in the `claimRef` of a PersistentVolume."""
-    volume = event.payload.object
-    if volume is None or not volume.spec or Ref.parse(event.subjects[0]).kind != PERSISTENT_VOLUME.name:
-        return None
-    return (msgspec.json.decode(volume.spec).get("claimRef") or {}).get("namespace") or None
+    def _add_queue_name(self, subject: str, position: int) -> None:
+        """Hide the name of a queue in all sentences, except from the users who see that queue."""
+        names = subject.split("/")[1:]
+        self._words_of(subject, position).own.add(names, position)
+        self._words_of(CLUSTER_WIDE, position).add_told(names, position)
+
+    def _add_user(self, subject: str, owner: str, position: int) -> None:
+        users = self._users.setdefault(subject, {})
+        users[owner] = max(users.get(owner, 0), position)
+
+    def _namespaces_using(self, subject: str) -> Iterator[str]:
+        """Yield the namespaces which have used an object, also through other queues, even in a cycle."""
+        reached = {subject}
+        ahead = [subject]
+        while ahead:
+            for user in sorted(set(self._users.get(ahead.pop(), ())) - reached):
+                reached.add(user)
+                if is_queue(user):
+                    ahead.append(user)
+                else:
+                    yield user
+
+    def _words_of(self, owner: str, position: int) -> _OwnerWords:
+        """Return the words of an owner, and note that it occurs at `position`."""
+        words = self._owners[owner]
+        words.last_seen = max(words.last_seen, position)
+        return words
+
+    def _forget_before(self, position: int) -> None:
+        """Drop the words that were last seen before a log position."""
+        with self._lock:
+            for name, words in self._owners.copy().items():
+                if words.last_seen < position:
+                    del self._owners[name]
+                for each in (words.own, words.told, words.told_alone):
+                    each.forget_before(position)
+            self._users = {
+                subject: left
+                for subject, seen in self._users.items()
+                if (left := {name: last for name, last in seen.items() if last >= position})
+            }
 
 
 def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
@@ -236,10 +290,10 @@ class BoundedWordSet:
         for word in (each[:_LONGEST_WORD] for each in words):
             is_new = word not in self._seen
             if is_new and not self._room:
-                self._dropped_at = position
+                self._dropped_at = max(self._dropped_at or 0, position)
             else:
                 self._room -= is_new
-                self._seen[word] = position
+                self._seen[word] = max(self._seen.get(word, 0), position)
 
     def has(self, word: str) -> bool:
         return word[:_LONGEST_WORD] in self._seen

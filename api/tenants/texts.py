@@ -6,7 +6,8 @@ object which the log does not have. So their words are hidden unless they are co
 ganger quotes such text in its own sentences, whole or in parts. So these words are hidden in all texts.
 
 No word is hidden because another namespace uses it. The gap in a known sentence would reveal that name, and a
-tenant could remove any word from the answers to others.
+tenant could remove any word from the answers to others. But the names of queues, and the words with which
+they select namespaces, count as words of a message to every user. Only an administrator chooses them.
 
 A refusal repeats the request. If it hid only what others use, it would reveal whether a guess is right. So
 its filter does not look at what is hidden.
@@ -14,11 +15,12 @@ its filter does not look at what is hidden.
 
 import re
 from collections.abc import Callable, Container
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
+from ganger.api.tenants.cluster_wide import is_queue, needs_cluster_wide_right
 from ganger.api.tenants.common_words import WORD, is_common_word, may_be_name
-from ganger.api.tenants.names import NameIndex, namespace_of, needs_cluster_wide_right
+from ganger.api.tenants.names import CLUSTER_WIDE, NameIndex, namespace_of
 from ganger.domain.findings.phrase import mask_namespace_and_name
 from ganger.domain.kube.wording import HIDDEN
 
@@ -35,6 +37,7 @@ _ANY_NAMESPACE = rf"(?:{_NAMESPACE}|{re.escape(HIDDEN)})"
 
 _SUBJECT = re.compile(rf"{_KIND}/{_ANY_NAMESPACE}(?:/.+)?", re.DOTALL)
 """Only the namespace has a fixed form. Kubernetes allows almost any name for some kinds."""
+_CLUSTER_WIDE_SUBJECT = re.compile(rf"{_KIND}/[^\s/]+")
 _KEY = re.compile(rf"(?P<namespace>{_ANY_NAMESPACE})/[^\s/]+")
 _KEY_IN_TEXT = re.compile(
     rf"(?<![\w./-])(?P<kind>{_KIND}/|{_KIND_IN_TEXT}(?:/|:? [<\"']?(?=[a-z])(?!affinity/)))?"
@@ -65,7 +68,8 @@ class TextRedactor:
         self._index = index
         self._cluster = cluster
         self._filtered: dict[str, str] = {}
-        self._namespaces_told = cache(index.namespaces_with_message_word)
+        self._owners_told = cache(index.owners_with_message_word)
+        self._may_see = cache(partial(index.may_see, sees=sees))
 
     def namespace_of_reference(self, text: str) -> str | None:
         """Return the namespace if `text` is exactly a reference like `[Kind/]namespace/name`; else None."""
@@ -76,12 +80,14 @@ class TextRedactor:
 
     def is_hidden_object(self, text: str) -> bool:
         """Return whether `text` is a reference to an object that the user may not see."""
-        if needs_cluster_wide_right(text):
-            return True
+        if (
+            _SUBJECT.fullmatch(text)
+            or _CLUSTER_WIDE_SUBJECT.fullmatch(text)
+            or needs_cluster_wide_right(text)
+        ):
+            return not self._may_see(text)
         namespace = self.namespace_of_reference(text)
-        return not all(
-            map(self.sees, self._index.namespaces_claiming_volume(text) if namespace is None else [namespace])
-        )
+        return namespace is not None and not self.sees(namespace)
 
     def __call__(self, text: str) -> str:
         """Return `text` with hidden names redacted. In `Kind/namespace/name`, the kind stays."""
@@ -136,8 +142,13 @@ class TextRedactor:
         return (
             word == self._cluster
             or index.is_cluster_wide_word(word)
-            or any(map(self.sees, index.namespaces_using_word(word)))
+            or any(map(self._sees_owner, index.owners_using_word(word)))
         )
+
+    def _sees_owner(self, owner: str) -> bool:
+        if is_queue(owner):
+            return self._may_see(owner)
+        return owner == CLUSTER_WIDE or self.sees(owner)
 
     def _may_be_from_foreign_message(self, found: re.Match[str]) -> bool:
         """Return whether the word may come from another component's status message, or may be a uid.
@@ -149,7 +160,7 @@ class TextRedactor:
         may_be_uid = text.startswith(_BEFORE_ANY_UID) or (word != text and _UID.search(word))
         if may_be_uid or _CUT.match(text, found.end()):
             return True
-        return any(map(self.sees, self._namespaces_told(word, alone=word == text and word.isalpha())))
+        return any(map(self._sees_owner, self._owners_told(word, alone=word == text and word.isalpha())))
 
 
 class ErrorTextRedactor(TextRedactor):
@@ -170,7 +181,8 @@ class ErrorTextRedactor(TextRedactor):
 
 
 def _redact_reference(reference: str) -> str:
-    return mask_namespace_and_name(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY
+    is_subject = _SUBJECT.fullmatch(reference) or _CLUSTER_WIDE_SUBJECT.fullmatch(reference)
+    return mask_namespace_and_name(reference) if is_subject else HIDDEN_KEY
 
 
 class PageLink(str):

@@ -18,6 +18,9 @@ CROSS_NAMESPACE_KINDS: Final = frozenset(
 )
 """Cluster-wide kinds that can reveal any namespace: a volume its claim, a webhook its Service."""
 
+QUEUE_KINDS: Final = frozenset(("ClusterQueue", "Cohort", "Queue"))
+"""The cluster-wide queues of Kueue, Volcano and KAI. A server's tenant sees only the queues that it uses."""
+
 
 class Ref(msgspec.Struct, frozen=True, order=True):
     """A reference to a Kubernetes object. `namespace` is empty for a cluster-wide kind."""
@@ -117,6 +120,8 @@ def mask_namespace_and_name(subject: str) -> str:
 
 
 def _describe_in_other_namespace(kind: str, count: int) -> str:
+    if kind in QUEUE_KINDS:
+        return by_count(count, f"another {kind}", f"{count} other {plural(kind)}")
     if count > 1:
         return f"{count_noun(count, kind)} in other namespaces"
     return f"{'an' if kind[:1] in 'AEIO' else 'a'} {kind} in another namespace"

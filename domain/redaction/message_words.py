@@ -52,6 +52,7 @@ MESSAGE_WORDS: Final = frozenset(
     violates violation volcano volume volumes wait waiting waits was webhook were when which while will with
     within without worker workload workloads would wouldn x509 yet zone
     ConfigMap consuming follower leader
+    attempted avoided belongs comes counts earlier fail freed full later longer paused releasing stayed stuck
     """.split()
 )
 """Mostly those of schedulers, queues, the API server, controllers, the kubelet and autoscalers.

@@ -72,6 +72,8 @@ class FoldedLog:
         """
         self.lost_head: LogHead | None = None
         """The head before the store went back, until the log has a gap for it."""
+        self.on_state_loaded: Callable[[State], None] = lambda _: None
+        """Gets each State that comes from a snapshot or from the log's beginning, before it is used."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
         self._damage_after_state: DamageFound | None = None
@@ -163,6 +165,8 @@ class FoldedLog:
             store.recreate_file_if_removed()
             log, snapshots, samples = open_log(store, self.log.stream)
             new = FoldedLog(log, snapshots, clock=self.clock, samples=samples)
+            log.on_read = self.log.on_read
+            self.on_state_loaded(new.state)
             self.log, self._snapshots, self.past_totals = new.log, new._snapshots, new.past_totals
             self._state, self.lost_head = new.state, lost.head
             self.jumps += 1
@@ -260,6 +264,7 @@ class FoldedLog:
         state = self._load_snapshot_up_to(position)
         if state.position > position:
             raise before_log_start_error(position, state.position)
+        self.on_state_loaded(state)
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []

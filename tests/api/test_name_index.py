@@ -5,18 +5,26 @@ import tracemalloc
 import pytest
 
 from ganger.api.tenants.names import WORD_BURST, WORDS_PER_EVENT, BoundedWordSet, NameIndex
+from ganger.api.tenants.read_names import ReadNames
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
+from ganger.worker.cluster import Cluster
 from support.objects.build import node, pod
 from support.running.advising import Advising, refused
+
+
+def _index_after_reading(cluster: Cluster) -> ReadNames:
+    index = ReadNames(cluster)
+    list(cluster.log.read())
+    return index
 
 
 def _entries(index: NameIndex, name: str) -> list[bool]:
     return [
         index.is_namespace(f"{name}-team"),
-        bool(index.namespaces_using_word(name)),
-        bool(index.namespaces_with_message_word(f"{name}-said")),
-        bool(index.namespaces_with_message_word(f"{name}-said", alone=True)),
+        bool(index.owners_using_word(name)),
+        bool(index.owners_with_message_word(f"{name}-said")),
+        bool(index.owners_with_message_word(f"{name}-said", alone=True)),
     ]
 
 
@@ -24,11 +32,11 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
     gone, stays = (refused(pod(name, namespace=f"{name}-team"), f"{name}-said") for name in ("gone", "stays"))
     record = Advising(sqlite_store, gone, stays)
     record.write([{"type": "DELETED", "object": gone}])
-    index = NameIndex().catch_up(record.cluster.log)
+    index = _index_after_reading(record.cluster)
     for number, is_kept in enumerate([True, False, False]):
         record.see(node(f"n{number}"))
         prune(record.cluster, record.cluster.position)
-        index.catch_up(record.cluster.log)
+        index.forget_pruned_names()
         assert set(_entries(index, "gone")) == {is_kept}
         assert all(_entries(index, "stays"))
 
@@ -44,16 +52,16 @@ def test_huge_texts_take_little_index_memory_and_displace_no_other_names(
         refused(pod("huge", annotations={"ganger.dev/run-seconds": text.upper()}), text) for text in texts
     ]
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
-    NameIndex().catch_up(record.cluster.log)  # fills the caches of the store
+    _index_after_reading(record.cluster)  # fills the caches of the store
 
     tracemalloc.start()
-    index = NameIndex().catch_up(record.cluster.log)
+    index = _index_after_reading(record.cluster)
     size, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
 
     assert size < sum(map(len, texts)) / 2
-    assert index.namespaces_with_message_word(texts[-1].split()[-1]) == ["default"]
-    assert (index.namespaces_using_word("later"), index.namespaces_using_word("web")) == (
+    assert index.owners_with_message_word(texts[-1].split()[-1]) == ["default"]
+    assert (index.owners_using_word("later"), index.owners_using_word("web")) == (
         ["default"],
         ["other"],
     )

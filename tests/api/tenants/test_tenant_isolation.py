@@ -13,7 +13,7 @@ from fastapi.responses import HTMLResponse, JSONResponse, Response, StreamingRes
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
-from ganger.api.access import ACCESS_KEY, UserAccess
+from ganger.api.access import ACCESS_KEY, AccessPolicy, UserAccess
 from ganger.api.log_stream import LogGrowthWaiter
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common_word
@@ -623,11 +623,12 @@ def test_hidden_objects_do_not_count_against_the_search_result_limit(
 
 
 @pytest.mark.slow
-def test_name_index_is_built_for_a_tenant_request_but_not_for_an_admin(api: Api) -> None:
+def test_name_index_is_built_only_for_a_server_with_tokens(api: Api) -> None:
     simulate(api)
-    for user, is_read in ((ADMIN, False), (READER, True)):
-        api.client.get("/ui", headers=user).raise_for_status()
-        assert api.served.names.is_namespace(THEIRS) is is_read
+    for policy, is_built in ((AccessPolicy(), False), (api.app.state.policy, True)):
+        api.app.state.policy = policy
+        api.client.get("/ui", headers=READER).raise_for_status()
+        assert ("default" in api.clusters.names) is is_built
 
 
 def _filtered_reply(api: Api, reply: Response, url: str = "/new") -> httpx2.Response:
