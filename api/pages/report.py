@@ -23,6 +23,7 @@ from ganger.api.pages.page_cache import make_timeout_check
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
 from ganger.api.routers.report import PARTIAL_REPORT_NOTE
+from ganger.api.tenants.answers import show_own_names
 from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
@@ -109,6 +110,7 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     except ProjectionStopped:
         return page.render("unfinished.html", title="Report")
     totals = build_report(projection, since=since, until=until, by=by, is_shown=sees)
+    show_own_names(request, (job for job in projection.jobs if sees(job.namespace)))
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]

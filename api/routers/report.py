@@ -12,6 +12,7 @@ from ganger.api.concurrency_limits import LimitedRoute
 from ganger.api.replies import json_reply
 from ganger.api.routers.why import NamespaceFilter
 from ganger.api.schemas import openapi_responses
+from ganger.api.tenants.answers import show_own_names
 from ganger.api.url_parameters import parse_time
 from ganger.history.times.moments import MOMENT_FORMS
 from ganger.report.projection import build_projection
@@ -40,9 +41,9 @@ def report(
     first, last = parse_time(cluster, "since", since), parse_time(cluster, "until", until)
     # The route's rule has checked that one.
     is_shown = access.can_see_namespace if namespace is None else namespace.__eq__
-    found = build_report(
-        build_projection(cluster, first, last), since=first, until=last, by=by, is_shown=is_shown
-    )
+    projection = build_projection(cluster, first, last)
+    found = build_report(projection, since=first, until=last, by=by, is_shown=is_shown)
+    show_own_names(request, (job for job in projection.jobs if is_shown(job.namespace)))
     if namespace is None and not access.sees_all:
         found = replace(found, notes=(*found.notes, PARTIAL_REPORT_NOTE))
     return json_reply(found)

@@ -5,7 +5,7 @@ out. A page is sent only if it was made of `redact_page_values`. Any other answe
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from copy import copy
 from enum import Enum
 from functools import cache, partial
@@ -43,6 +43,7 @@ from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.findings.phrase import QUEUE_KINDS, always_visible
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
+from ganger.report.rows import JobRow
 
 _ANSWER: Final = "ganger.filtered_answer"
 """The key in a request's scope for its _RedactingResponse, if it has one."""
@@ -95,6 +96,12 @@ def redact_page_values(
     return {name: redact_value(value, texts) for name, value in values.items()}
 
 
+def show_own_names(request: Mapping[str, Any], jobs: Iterable[JobRow]) -> None:
+    """Show the namespaces and queues of the user's jobs, which the index lacks if they come from a cache."""
+    if (answer := request.get(_ANSWER)) is not None:
+        answer.known_words.update(name for job in jobs for name in (job.namespace, job.queue))
+
+
 def make_redactor(request: Mapping[str, Any]) -> Callable[[str], str] | None:
     """Return a function that hides others' names in a text; None if the user sees all. It can block."""
     answer = request.get(_ANSWER)
@@ -138,7 +145,7 @@ class _RedactingResponse:
         self._asked = {
             each.namespace for each in self._access.rights_granted_so_far() if isinstance(each, ResourceRight)
         }
-        self._cluster = _cluster_name_of(scope)
+        self.known_words = {_cluster_name_of(scope)}
         self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
         self._start: Message = {}
         self._is_stream = False
@@ -153,9 +160,9 @@ class _RedactingResponse:
                 index.forget_pruned_names()
                 for namespace in self._asked:
                     index.read_manifests_of(namespace)
-            return TextRedactor(index or NameIndex(), sees, self._cluster)
+            return TextRedactor(index or NameIndex(), sees, self.known_words)
         written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
-        return ErrorTextRedactor(sees, self._cluster, set(written))
+        return ErrorTextRedactor(sees, set(written))
 
     def _can_see_namespace(self, index: ReadNames | None, namespace: str) -> bool:
         """Return whether the user may see a namespace. That of an authorized request is always visible.

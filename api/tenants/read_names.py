@@ -18,7 +18,7 @@ import msgspec
 from ganger.api.tenants.cluster_wide import KINDS_IN_QUEUES, is_volume
 from ganger.api.tenants.names import CLUSTER_WIDE, NameIndex, namespace_of
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.kinds import KINDS, NODE
+from ganger.domain.kube.kinds import KINDS, NAMESPACE, NODE
 from ganger.domain.log.events import Event, ObjectObserved, Payload, subjects_of_event
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -80,14 +80,20 @@ class ReadNames(NameIndex):
     def is_cluster_wide_word(self, word: str) -> bool:
         self.read_manifests_of(CLUSTER_WIDE)
         node = f"{NODE.name}/{word}"
-        if not super().is_cluster_wide_word(word) and node in self._logged_nodes:
+        if not super().is_cluster_wide_word(word) and node in self._logged_subjects:
             self._index_intact(self._cluster.log.history(node, limit=1))
         return super().is_cluster_wide_word(word)
 
+    def is_namespace(self, word: str) -> bool:
+        return super().is_namespace(word) or f"{NAMESPACE.name}/{word}" in self._logged_subjects
+
     @cached_property
-    def _logged_nodes(self) -> frozenset[str]:
-        """The subjects of Nodes, also of deleted Nodes, and of Nodes that only a Pod has named."""
-        return frozenset(self._cluster.log.subjects_with_prefix(f"{NODE.name}/"))
+    def _logged_subjects(self) -> frozenset[str]:
+        """The subjects of all Namespaces and Nodes, also if deleted, or if only a Pod has named them."""
+        log = self._cluster.log
+        return frozenset(
+            each for kind in (NAMESPACE, NODE) for each in log.subjects_with_prefix(f"{kind.name}/")
+        )
 
     def may_see(self, subject: str, sees: Callable[[str], bool]) -> bool:
         if is_volume(subject) and subject not in self._indexed_histories:

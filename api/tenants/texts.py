@@ -63,10 +63,11 @@ def humanize_hidden_names(text: str) -> str:
 class TextRedactor:
     """Hides the names of namespaces that the user may not see, in the texts of one response."""
 
-    def __init__(self, index: NameIndex, sees: Callable[[str], bool], cluster: str) -> None:
+    def __init__(self, index: NameIndex, sees: Callable[[str], bool], known: Container[str]) -> None:
+        """`known` has the words that the user knows, whatever the index says."""
         self.sees = sees
         self._index = index
-        self._cluster = cluster
+        self._known = known
         self._filtered: dict[str, str] = {}
         self._owners_told = cache(index.owners_with_message_word)
         self._may_see = cache(partial(index.may_see, sees=sees))
@@ -137,10 +138,10 @@ class TextRedactor:
         return HIDDEN if is_foreign else word
 
     def _is_visible_word(self, word: str) -> bool:
-        """Return whether the word is the cluster's name, or occurs in an object that the user may see."""
+        """Return whether the user knows the word, or it occurs in an object that the user may see."""
         index = self._index
         return (
-            word == self._cluster
+            word in self._known
             or index.is_cluster_wide_word(word)
             or any(map(self._sees_owner, index.owners_using_word(word)))
         )
@@ -166,12 +167,8 @@ class TextRedactor:
 class ErrorTextRedactor(TextRedactor):
     """Redacts anything in an error message that looks like a name, unless the user's request contained it."""
 
-    def __init__(self, sees: Callable[[str], bool], cluster: str, written: Container[str]) -> None:
-        super().__init__(NameIndex(), sees, cluster)
-        self._written = written
-
-    def _is_visible_word(self, word: str) -> bool:
-        return word in self._written
+    def __init__(self, sees: Callable[[str], bool], written: Container[str]) -> None:
+        super().__init__(NameIndex(), sees, written)
 
     def _may_be_namespaced_name(self, found: re.Match[str]) -> bool:
         """Treat `a/b` as an object name, unless `a` is a common word or the request contains both words."""

@@ -125,3 +125,12 @@ def test_an_unreadable_old_event_fails_only_the_answers_that_have_it(sqlite_stor
         assert "ganger log verify" in reply.text
         for url in (*PRESENT, f"{GANGER_V1}/log?after={past}"):
             assert "zz" not in str(api.get(url, **READER)), url
+
+
+def test_a_deleted_namespace_is_hidden_although_its_name_is_a_common_word(sqlite_store, tmp_path):
+    theirs = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "storage"}}
+    record = Advising(sqlite_store, theirs, refused(pod("stays"), "waits for storage/worker"))
+    _delete(record, theirs)
+    record.cluster.save_snapshot(record.cluster.state)
+    with _new_server(sqlite_store, tmp_path) as api:
+        assert "waits for a job in another namespace" in str(api.get(PODS, **READER))

@@ -23,7 +23,9 @@ pytestmark = pytest.mark.slow
 
 def _object(version, kind, key, **spec):
     namespace, _, name = key.rpartition("/")
-    metadata = {"name": name, "uid": f"{kind}-{name}"} | ({"namespace": namespace} if namespace else {})
+    metadata = {"name": name, "uid": f"{kind}-{namespace}-{name}"} | (
+        {"namespace": namespace} if namespace else {}
+    )
     return {"apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec}
 
 
@@ -187,3 +189,19 @@ def test_why_does_not_say_which_namespaces_a_queue_selects_instead(api, tmp_path
     shown = api.get(urls[0], **READER)
     assert shown["findings"][0]["code"] == "queue.namespaceNotSelected"
     assert "hidden" not in str([each["commands"] for each in shown["wouldHelp"]])
+
+
+def test_report_names_the_queue_of_a_job_that_only_its_cache_has(api, tmp_path):
+    objects = json.loads(json.dumps(SYSTEMS["volcano"](1)).replace("ourqueue", "our-queue"))
+    objects[-1]["spec"]["containers"][0]["resources"] = {"limits": {"nvidia.com/gpu": "1"}}
+    record = Advising(api.served.cluster.log.store, *objects)
+    record.see(node("n1"))
+    record.write([{"type": "DELETED", "object": each} for each in objects if each["kind"] != "Queue"])
+    record.see(node("n2"))
+    record.cluster.save_snapshot(record.cluster.state)
+    api.served.cluster.refresh()
+    urls = (f"{GANGER_V1}/report?by=queue", "/ui/report?by=queue")
+    assert "our-queue" in str(api.get(urls[0]))
+    require_tokens(api, tmp_path, ada={"namespaces": ["lab"]})
+    for url in urls:
+        assert "our-queue" in api.client.get(url, headers=READER).text, url
