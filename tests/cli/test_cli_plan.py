@@ -13,7 +13,7 @@ import pytest
 from ganger.plan import plan as planning
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
-from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, free_port, has_programs, wait_until
+from support.api_servers.real_api_server import TIMEOUT_S, free_port, needs_assets, wait_until
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
@@ -183,7 +183,7 @@ def test_dask_gives_the_same_answer_although_a_worker_is_killed(ganger, folder, 
     assert (planner.returncode, json.loads(answer)) == (0, json.loads(ganger.out(*words)))
 
 
-@pytest.mark.skipif(not has_programs(), reason=HOW_TO_INSTALL)
+@needs_assets
 def test_a_record_of_a_real_kube_apiserver_is_planned_under_both_policies(ganger, folder):
     with shared_cluster(folder, controllers="job") as cluster:
         record_short_jobs(cluster, folder / "ganger.db", jobs=20, every_s=0.02, most_s=2)

@@ -7,19 +7,21 @@ gets back the content that it had at the start: no finalizer, grace period or na
 import shutil
 import time
 from base64 import b64decode, b64encode
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
 import httpx2
+import pytest
 
 from support.api_servers.real_api_server import (
     TIMEOUT_S,
     RealApiServer,
     bare_api_server,
     creates_accounts,
+    needs_assets,
     run_components,
     wait_until,
 )
@@ -107,6 +109,16 @@ def shared_api_server(
             ending.pop_all()
             plane.idle_since = time.monotonic()
             _idle.append(plane)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> Generator[None, None, None]:
+    """Put the tests of a control plane first, so that one worker runs them all on the same few planes.
+
+    These tests often wait. Meanwhile the other workers keep the cores busy.
+    """
+    yield
+    items.sort(key=lambda item: needs_assets.mark not in item.iter_markers("skipif"))
 
 
 def pytest_runtest_logfinish() -> None:
