@@ -341,7 +341,8 @@ def modules_after(words: list[str]) -> set[str]:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")
-def test_a_command_that_reads_starts_no_threads(memory_cluster: MemoryCluster) -> None:
+def test_a_command_that_reads_starts_no_threads(memory_cluster: MemoryCluster, monkeypatch) -> None:
+    monkeypatch.delenv("OPENBLAS_NUM_THREADS")  # the command must set it itself
     counting = (
         "import atexit, os; atexit.register(lambda: print(len(os.listdir('/proc/self/task'))));"
         "from ganger.cli.main import main; main()"

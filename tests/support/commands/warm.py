@@ -17,8 +17,11 @@ from pkgutil import iter_modules, walk_packages
 
 _IMPORTED_LATER = (
     "alembic.command",
+    "alembic.config",
     "anyio._backends._asyncio",
+    "numpy.ma",
     "psycopg",
+    "rich.console",
     "sqlalchemy.dialects.postgresql",
     "sqlalchemy.dialects.sqlite",
     "uvicorn",
@@ -30,6 +33,7 @@ def import_ganger() -> None:
     gc.disable()
     os.environ["OPENBLAS_NUM_THREADS"] = "1"  # a fork has no other thread
     import ganger
+    from ganger.api.pages.templating import _environment as templates
     from ganger.api.routers import kube_events, objects
 
     for folder in (each.name for each in iter_modules(ganger.__path__)):
@@ -40,6 +44,8 @@ def import_ganger() -> None:
         import_module(name)
     objects.object_routers()
     kube_events.event_routers()
+    for name in templates.list_templates():
+        templates.get_template(name)
     gc.freeze()
     gc.enable()
 

@@ -14,7 +14,7 @@ import pytest
 from sqlalchemy import Connection, create_engine, inspect
 
 from ganger.store import schema_revision
-from ganger.store.databases import sqlite
+from ganger.store.databases import postgres, sqlite
 
 _migrate = schema_revision.upgrade
 
@@ -22,15 +22,16 @@ _migrate = schema_revision.upgrade
 def pytest_configure(config: pytest.Config) -> None:
     patch = pytest.MonkeyPatch()
     config.add_cleanup(patch.undo)
-    sharing = partial(create_engine, execution_options={"compiled_cache": _CompiledStatements()})
-    patch.setattr(sqlite, "create_engine", sharing)
+    for database in (sqlite, postgres):
+        sharing = partial(create_engine, execution_options={"compiled_cache": _CompiledStatements()})
+        patch.setattr(database, "create_engine", sharing)
     patch.setattr(schema_revision, "upgrade", _upgrade)
     # Each client of the tests would read all certificate authorities of this machine, even for plain HTTP.
     patch.setattr(httpcore2, "default_ssl_context", cache(httpcore2.default_ssl_context))
 
 
 class _CompiledStatements(dict):
-    """For all engines of SQLite. SQLAlchemy begins each key with the dialect, of which each has its own."""
+    """For all engines of one database system. SQLAlchemy begins each key with the engine's own dialect."""
 
     def get(self, key: tuple) -> object:
         return super().get(key[1:])
