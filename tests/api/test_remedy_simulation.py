@@ -89,7 +89,7 @@ def test_simulated_extra_node_goes_to_the_job_ahead_in_the_queue(api: Api, at: i
     assert "last starts at once" not in text
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize(
     "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
 )

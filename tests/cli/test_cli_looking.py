@@ -57,7 +57,7 @@ def incident(request, ganger, folder):
     return request.param
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=9, ci_one_in=9)
 @pytest.mark.parametrize("recipe", server_recipes())
 def test_server_of_each_recipe_leaves_the_head_hash_unchanged(ganger, folder, incident, recipe):
     namespace, name = GANGS[incident.stem].split("/")
@@ -72,7 +72,7 @@ def test_server_of_each_recipe_leaves_the_head_hash_unchanged(ganger, folder, in
     assert (folder / "incident.jsonl").read_bytes() == incident.read_bytes()
 
 
-@pytest.mark.slow(one_in=9)
+@pytest.mark.slow(one_in=9, ci_one_in=9)
 @pytest.mark.parametrize(("flag", "file"), [("-f", "incident.jsonl"), ("--store", "ganger.db")])
 def test_ui_leaves_the_head_hash_unchanged(ganger, folder, incident, flag, file):
     words = ("--no-browser", flag, str(folder / file))
@@ -86,7 +86,7 @@ def test_ui_leaves_the_head_hash_unchanged(ganger, folder, incident, flag, file)
     assert (folder / "incident.jsonl").read_bytes() == incident.read_bytes()
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=5)
 def test_commands_that_look_leave_the_head_hash_unchanged(ganger, incident):
     gang = f"podgroup/{GANGS[incident.stem]}"
     for command in (

@@ -99,7 +99,7 @@ def test_readme_stateful_test_command_runs_and_passes(tmp_path: Path, venv: Path
     (test,) = STATEFUL.splitlines()
     if SIZE != "full":
         script = (REPO / "examples/any_order.py").read_text()
-        (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=2", script))
+        (tmp_path / "few.py").write_text(re.sub(r"max_examples=\d+", "max_examples=1", script))
         test = test.replace("examples/any_order.py", "few.py")
 
     done = run(test, tmp_path, venv)

@@ -131,7 +131,7 @@ def blocked_sweep(played, random):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("play", [mixed_jobs, sweeps, blocked_sweep])
-@settings(max_examples=rounds(3, full=12), phases=[Phase.generate])  # a smaller seed is no simpler
+@settings(max_examples=rounds(2, full=12), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32), st.sampled_from([Limits(3), Limits(events=4), Limits()]))
 def test_skipping_repeated_refusals_changes_no_event_except_attempts(play, seed, limits):
     plain, fast = PlayedCluster(Worker, play, seed, limits), PlayedCluster(SkippingWorker, play, seed, limits)

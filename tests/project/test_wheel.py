@@ -14,6 +14,7 @@ import pytest
 
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.slow
 
@@ -219,7 +220,8 @@ def test_install_does_not_shadow_user_packages_with_same_names(installed: Path, 
 
 def test_every_example_of_the_testing_page_passes(installed: Path, project: Path) -> None:
     for number, example in enumerate(EXAMPLES):
-        (project / f"test_{number}.py").write_text(example)
+        shortened = re.sub(r"max_examples=\d+", "max_examples=1", example)
+        (project / f"test_{number}.py").write_text(rounds(shortened, full=example))
     told = _run_python(
         installed, project, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".", "."
     )

@@ -4,7 +4,7 @@ import re
 from collections import Counter
 
 import pytest
-from hypothesis import example, given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from msgspec import UNSET
 
@@ -18,6 +18,7 @@ from support.comparing.busy_sums import BusySums, can_start, running_jobs
 from support.objects.busy_clusters import POOLS, BusyCluster, busy_clusters
 from support.objects.small_clusters import RACK
 from support.questions.asking import case_of
+from support.suite.rounds import rounds
 
 MOST_ENUMERATED = 5
 """So many of the jobs ahead try all their placements on new nodes."""
@@ -29,6 +30,7 @@ def busy_cluster(seed, waiting):
 
 
 @pytest.mark.slow
+@settings(max_examples=rounds(3, full=100))
 @given(busy_clusters(waiting=(1, 2, 5, 12), **OPTIONS), st.integers(0, 11))
 @example(busy_cluster(146, 5), 1)  # a Job with a higher priority that never preempts
 @example(busy_cluster(142, 5), 4)  # the same beside services

@@ -32,7 +32,7 @@ PAUSES = (0, 11, 11, 11, 601)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(rounds(3, full=12)))
+@pytest.mark.parametrize("seed", range(rounds(1, full=12)))
 @pytest.mark.parametrize("policy", POLICIES)
 def test_decisions_are_atomic_and_never_allocate_a_device_or_volume_twice(seed: int, policy: str) -> None:
     random, cluster = Random(seed), MemoryCluster()

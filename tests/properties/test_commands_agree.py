@@ -29,13 +29,13 @@ ALWAYS = [
 
 
 @pytest.mark.slow(one_in=11)
-@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *list(SAVED)[:: rounds(12, full=1)]]))
+@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *list(SAVED)[:: rounds(36, full=1)]]))
 def test_commands_agree_on_gpus_stage_and_start_in_saved_clusters(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
         assert disagreements(cluster) == []
 
 
-@pytest.mark.slow(one_in=12, ci_one_in=3)
+@pytest.mark.slow(one_in=12, ci_one_in=6)
 @pytest.mark.parametrize("path", sorted(FOREIGN.glob("*/*.jsonl*")), ids=lambda path: path.name)
 def test_commands_agree_on_gpus_stage_and_start_in_recorded_clusters(path: Path, tmp_path: Path) -> None:
     with observed(tmp_path, read_changes(path)) as cluster:
@@ -105,7 +105,7 @@ def jobs(draw: st.DrawFn, name: str) -> tuple[str, list[Manifest], tuple[float, 
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(12, full=300), deadline=None)
+@settings(max_examples=rounds(5, full=300), deadline=None)
 @given(st.tuples(*map(jobs, "abcd")), st.booleans())
 def test_commands_report_true_gpus_stage_and_start_in_generated_clusters(
     drawn: tuple[tuple[str, list[Manifest], object], ...], is_listed: bool

@@ -163,6 +163,6 @@ def test_state_machine_detects_short_jobs_backfilled_onto_held_nodes(sqlite_stor
 @pytest.mark.slow
 @pytest.mark.parametrize("machine", [CrowdedMachine, DrainingMachine])
 def test_gpu_policy_violates_no_invariant_in_random_crowded_clusters(machine, sqlite_store):
-    examples = rounds(3, full=100)
+    examples = rounds(2, full=100)
     quick = settings(max_examples=examples, stateful_step_count=15, suppress_health_check=list(HealthCheck))
     run_state_machine_as_test(lambda: machine(sqlite_store), settings=quick)

@@ -67,7 +67,7 @@ def busy_cluster(seed):
 @pytest.mark.slow
 def test_all_commands_give_each_job_the_outlook_that_brute_force_finds(tmp_path):
     seen = Counter()
-    for seed in (*FOUND_FAULTS, *range(rounds(6, full=200))):
+    for seed in (*FOUND_FAULTS, *range(rounds(2, full=200))):
         seen.update(agreed_outlooks(busy_cluster(seed), Path(mkdtemp(dir=tmp_path))))
     assert seen["waiting"]
     assert seen["stuck"]

@@ -144,7 +144,7 @@ def test_single_pod_preempts_the_same_victims_as_the_reference_model(rules: floa
     check_pod(random, rules)
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow(one_in=8, ci_one_in=3)
 @pytest.mark.parametrize("rules", OFTEN)
 @pytest.mark.parametrize(
     ("check", "wanted"),

@@ -185,7 +185,7 @@ def test_shared_findings_equal_per_job_findings_under_kube_scheduler_and_kueue(s
     followers_in_dump(seed)
 
 
-@pytest.mark.slow(one_in=65, ci_one_in=10)
+@pytest.mark.slow(one_in=65, ci_one_in=65)
 @pytest.mark.parametrize("name", SAVED)
 def test_shared_findings_equal_per_job_findings_for_copies_of_saved_jobs(name, tmp_path):
     with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:

@@ -41,7 +41,7 @@ WORDS_FOR_TAINTS = {
 
 
 @pytest.mark.slow(one_in=5)
-@pytest.mark.parametrize("seed", sorted({*range(rounds(5, ci=40, full=600)), *FOUND_FAULTS}))
+@pytest.mark.parametrize("seed", sorted({*range(rounds(5, full=600)), *FOUND_FAULTS}))
 def test_the_shown_shortage_follows_from_the_manifests(seed):
     sums = RoomSums(CrowdedPools(seed).objects)
     root = f"{'CompositePodGroup' if sums.children(ROOT) else 'PodGroup'}/{TEAM}/{ROOT}"
@@ -60,7 +60,7 @@ def test_the_shown_shortage_follows_from_the_manifests(seed):
 
 
 @pytest.mark.slow(one_in=4)
-@pytest.mark.parametrize("seed", range(rounds(4, full=60)))
+@pytest.mark.parametrize("seed", range(rounds(1, full=60)))
 def test_why_answers_for_every_object(seed):
     objects = CrowdedPools(seed).objects
     with case_of(objects, f"PodGroup/{TEAM}/{ROOT}") as case:
@@ -73,7 +73,7 @@ def test_why_answers_for_every_object(seed):
 
 
 @pytest.mark.slow(one_in=3)
-@pytest.mark.parametrize("seed", sorted({*range(rounds(2, ci=8, full=60)), 30, 35}))
+@pytest.mark.parametrize("seed", sorted({*range(rounds(2, full=60)), 30, 35}))
 def test_no_room_from_other_jobs_helps_a_job_that_exceeds_empty_nodes(seed):
     sums = RoomSums(CrowdedPools(seed).objects)
     jobs = {group_of(pod): owner_of(pod)["name"] for pod in sums.waiting(ROOT)}

@@ -16,7 +16,7 @@ from support.suite.rounds import rounds
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(5, full=100), deadline=None)
+@settings(max_examples=rounds(2, full=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 @example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
@@ -50,7 +50,7 @@ def proved_remedy_kinds(told):
     return {each.kind for each in told.would_help if each.proved}
 
 
-@pytest.mark.slow(one_in=21)
+@pytest.mark.slow(one_in=21, ci_one_in=7)
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )

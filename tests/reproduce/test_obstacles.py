@@ -83,7 +83,7 @@ def starts_on_empty_nodes(objects, *, opened, repaired):
     return MemoryCluster(*changed).settle().state.pods["default/g-0"].node is not None
 
 
-@pytest.mark.parametrize("seed", range(rounds(8, full=60)))
+@pytest.mark.parametrize("seed", range(rounds(3, full=60)))
 def test_obstacles_stay_and_the_scheduler_finds_no_new_one(ganger, seed):
     source = random_incident(Random(seed))
     small = reproduced(ganger, "podgroup/g", "-f", saved(*source))

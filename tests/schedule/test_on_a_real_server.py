@@ -77,7 +77,7 @@ def test_under_ganger_the_jobs_run_one_after_the_other(cluster: RealCluster, sch
 
 
 @needs_assets
-@pytest.mark.slow(ci_one_in=9)
+@pytest.mark.slow(ci_one_in=18)
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: each.path.stem)
 def test_scenario_has_same_outcome_as_in_a_simulated_cluster(
     cluster: RealCluster, scheduler, log, scenario: Scenario

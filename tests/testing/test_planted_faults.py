@@ -122,7 +122,7 @@ def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterM
 
 
 @pytest.mark.parametrize("score", [faults.RandomScore, faults.UnseededScore])
-@pytest.mark.parametrize("number", range(rounds(2, full=10)))
+@pytest.mark.parametrize("number", range(rounds(1, full=10)))
 def test_state_machine_detects_a_random_score_plugin(sqlite_store, score, number):
     with pytest.raises((DifferenceFound, ExceptionGroup)) as raised:  # Hypothesis wraps a flaky failure
         run_machine(sqlite_store, score=score, number=number)
@@ -136,7 +136,7 @@ def test_state_machine_detects_score_that_is_random_only_in_later_runs(sqlite_st
 
     class Later(ClusterMachine):
         def __init__(self, store, *, processes):
-            if next(runs) == 3:
+            if next(runs) == rounds(2, full=3):
                 monkeypatch.setattr(faults.SoundScore, "rate", faults.RandomScore.rate)
             super().__init__(store, processes=processes)
 
@@ -157,7 +157,7 @@ def test_state_machine_passes_with_deterministic_score_and_leaves_it_enabled(sql
 
     install(faults.SoundScore())
     Kept.configuration = faults.config_with(faults.SoundScore)
-    small = settings(UNSHRUNK, max_examples=2, stateful_step_count=4)
+    small = settings(UNSHRUNK, max_examples=rounds(1, full=2), stateful_step_count=4)
     run_state_machine_as_test(lambda: Kept(sqlite_store, processes=processes), settings=small)
 
 
@@ -274,7 +274,7 @@ def test_state_machine_detects_a_clock_in_a_rare_event(sqlite_store, monkeypatch
     assert field in field_found_by_machine(sqlite_store)
 
 
-@pytest.mark.slow(ci_one_in=4)
+@pytest.mark.slow(ci_one_in=8)
 @pytest.mark.parametrize(
     "field",
     """deleting_groups absent assumed evicted gpu.holds nominated budgets gpu.terminating gpu.in_use

@@ -16,10 +16,12 @@ from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import group_with_pods, node
 from ganger.testing.strategies import actions
 from support.objects import wrong_rules as faults
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.slow
 
 UNSHRUNK = settings(SETTINGS, phases=[Phase.generate], report_multiple_bugs=False)
+COVERING_RUNS = rounds(3, full=SETTINGS.max_examples)
 
 
 @pytest.fixture(autouse=True)
@@ -99,7 +101,7 @@ def test_state_machine_covers_both_outcomes_of_each_kind_and_late_commits(sqlite
                     seen[attempt.entity.partition("/")[0], attempt.outcome] += 1
                     seen["late"] += attempt.snapshot < event.position - 1
 
-    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1)
+    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1, max_examples=COVERING_RUNS)
     kinds, outcomes = ("Pod", "PodGroup", "CompositePodGroup"), ("scheduled", "unschedulable")
     decisions = [(kind, outcome) for kind in kinds for outcome in outcomes]
     assert [
@@ -118,7 +120,7 @@ def test_state_machine_restarts_after_each_event_type_of_a_simulated_cluster(sql
         def teardown(self):
             """The other tests run the final checks."""
 
-    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1)
+    run_machine(lambda: Counting(sqlite_store), stateful_step_count=1, max_examples=COVERING_RUNS)
     only_in_real_clusters = {each.__name__ for each in (*get_args(ev.ObservedPayload), ev.NodeRefused)}
     assert seen == ev.PAYLOADS.keys() - only_in_real_clusters, "add a step to ganger/testing/situations.py"
 

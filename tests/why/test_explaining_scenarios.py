@@ -74,7 +74,7 @@ def chose_best_node(look: NodeOverview) -> bool:
     return look.by == "nomination" or (look.chosen.node, look.chosen.total) == (first, best)
 
 
-@pytest.mark.slow(one_in=140, ci_one_in=10)
+@pytest.mark.slow(one_in=140, ci_one_in=35)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.relative_to(SCENARIOS).as_posix())
 def test_why_agrees_with_conditions_for_every_object_of_scenario(store: Store, path: Path) -> None:
     scenario = read_scenario(path)

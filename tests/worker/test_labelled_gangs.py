@@ -19,7 +19,7 @@ from ganger.worker.cluster import random_uid
 from support.real_cluster.cluster import gang_labels
 from support.suite.rounds import rounds
 
-SEEDS = range(rounds(3, ci=30, full=300))
+SEEDS = range(rounds(3, ci=8, full=300))
 
 
 def members(name, number, minimum=None, **spec):

@@ -58,7 +58,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     opened.close()
 
 
-@pytest.mark.slow(one_in=45)
+@pytest.mark.slow(one_in=45, ci_one_in=5)
 @pytest.mark.parametrize("path", CLUSTERS, ids=lambda path: path.stem)
 def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
     name = path.stem

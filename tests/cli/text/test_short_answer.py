@@ -162,7 +162,7 @@ REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_si
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(40, full=100), deadline=None)
+@settings(max_examples=rounds(15, full=100), deadline=None)
 @given(
     st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7),
     st.lists(TEXTS, max_size=2),

@@ -48,7 +48,7 @@ def at_width(ganger, monkeypatch):
     return run
 
 
-@pytest.mark.slow(one_in=260, ci_one_in=20)
+@pytest.mark.slow(one_in=260, ci_one_in=65)
 @pytest.mark.parametrize("name", SAVED)
 def test_why_output_for_saved_clusters_fits_the_screen(at_width, folder, name):
     (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))

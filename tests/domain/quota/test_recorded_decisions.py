@@ -25,7 +25,7 @@ def as_recorded(held, victims):
     }
 
 
-@pytest.mark.slow(one_in=12)
+@pytest.mark.slow(one_in=12, ci_one_in=3)
 @pytest.mark.parametrize("name", RECORDED)
 def test_first_and_final_admission_match_recorded_kueue_decisions(name):
     recorded = RECORDED[name]

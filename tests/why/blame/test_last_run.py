@@ -77,7 +77,7 @@ def changes_that_help(case):
     return changes
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=5)
 @pytest.mark.parametrize("kind", SAMPLES)
 @pytest.mark.parametrize(("size", "gpus"), [(2, 16), (5, 8)], ids=["larger Pods", "more Pods"])
 def test_each_kind_starts_with_the_values_of_its_last_run(tmp_path, kind, size, gpus):

@@ -409,7 +409,7 @@ def test_preemption_pause_is_read_from_event_until_it_expires(until, code):
 # Any failure
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("seed", [3, 5, 6])
 def test_no_waiting_job_of_failing_cluster_is_reported_as_fitting(sqlite_store, seed):
     run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()

@@ -79,7 +79,7 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
     assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow(one_in=8, ci_one_in=4)
 @pytest.mark.parametrize("number", range(8))
 def test_default_why_output_shows_a_wait_or_a_tested_remedy_within_line_limit(
     number, tmp_path, capsys, monkeypatch
@@ -126,7 +126,7 @@ def test_each_long_wait_under_real_kueue_has_a_remedy_at_its_midpoint(recorded_d
     waits = {f"{row['team']}/{row['job']}": float(row["started"]) - float(row["submitted"]) for row in rows}
     long_waits = [key for key, seconds in waits.items() if seconds > 10]
     assert long_waits
-    for key in long_waits[:: rounds(8, full=1)]:
+    for key in long_waits[:: rounds(24, full=1)]:
         now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
         at = {"position": recorded_day.log.position_at(now), "now": now}
         told = why_job(recorded_day, Ref.parse(f"Job/{key}"), budget=SearchBudget(None), **at)

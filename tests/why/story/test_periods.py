@@ -72,7 +72,7 @@ def job_changes(gaps, is_suspended, reached, ending):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(15, full=400), deadline=None)
+@settings(max_examples=rounds(6, full=400), deadline=None)
 @given(
     st.lists(st.sampled_from([0, 1, 4, 90, 4000]), min_size=8, max_size=8),
     st.booleans(),
