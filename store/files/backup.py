@@ -49,7 +49,15 @@ from ganger.store.files.archive import (
 from ganger.store.files.compression import open_decompressed, read_lines
 from ganger.store.files.importing import CHUNK, import_in_transaction
 from ganger.store.log import EventLog
-from ganger.store.releases import BASELINE, THIS_RELEASE, Release, beginning_feature, event_feature, is_schema
+from ganger.store.releases import (
+    BASELINE,
+    BEGINNING_RELEASES,
+    THIS_RELEASE,
+    Release,
+    beginning_feature,
+    event_feature,
+    is_schema,
+)
 from ganger.store.requirement_rows import read_requirements
 from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import verify_log_start
@@ -196,7 +204,7 @@ def _write_clusters(
     ends = {stream.name: stream.position for stream in heads}
     with store.read_transaction() as connection:
         clusters = [(stream, _read_cluster_header(connection, stream, ends)) for stream in heads]
-        oldest = _oldest_release(connection)
+        oldest = _oldest_release(connection, heads)
     total = sum(stream.position for stream, _ in clusters)
     header = _Header(
         clusters=len(clusters),
@@ -316,11 +324,11 @@ class _HashingWriter:
         return self._hash.hexdigest()
 
 
-def _oldest_release(connection: Connection) -> Release:
+def _oldest_release(connection: Connection, heads: list[_StreamHead]) -> Release:
     """Return the oldest release that can read the logs. A backup does not depend on the store's schema."""
-    return max(
-        (each.release for each in read_requirements(connection) if not is_schema(each)), default=BASELINE
-    )
+    stored = [each.release for each in read_requirements(connection) if not is_schema(each)]
+    salvaged = [BEGINNING_RELEASES[each.start.state_format] for each in heads if each.start is not None]
+    return max([BASELINE, *stored, *salvaged])
 
 
 def _read_stream_heads(connection: Connection) -> list[_StreamHead]:
