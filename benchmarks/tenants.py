@@ -12,12 +12,10 @@ from typing import Final
 from urllib.request import Request, urlopen
 
 from benchmarks.harness import THE_COST, Row
-from benchmarks.rejections import write_record
+from benchmarks.rejections import OLD_EVENTS, YOUNG_EVENTS, write_record
 from benchmarks.workbench import cpu_s, serving
 from ganger.store.engine import open_store
 
-OLD_EVENTS: Final = 200_000
-YOUNG_EVENTS: Final = 20_000
 RUNS: Final = 3
 TENANT_TOKEN: Final = "the-token-of-a-tenant"
 ADMIN_TOKEN: Final = "the-token-of-an-administrator"

@@ -73,21 +73,19 @@ class RowChecker:
             try:
                 line = stored if stored >= b"{" else decompress_line(stored, position)
                 event = _as_event((position, kind, at, line, digest))
-                is_intact = (
-                    (
-                        sha256((before or GENESIS) + line).digest() == digest
-                        or self.carried_checksums.get(position) == event_checksum(event)
-                    )
-                    and line.find(_time_field(at)) > 0
-                    and line.rfind(_type_field(kind)) > 0
-                )
+                has_right_hash = sha256((before or GENESIS) + line).digest() == digest
+                has_right_columns = line.find(_time_field(at)) > 0 and line.rfind(_type_field(kind)) > 0
+                if has_right_columns and (has_right_hash or self._has_listed_checksum(event)):
+                    checked.append(event)
+                    continue
             except _UNREADABLE:
-                is_intact = False
-            if is_intact:
-                checked.append(event)
-            elif (examined := examiner.examine(row)) is not None:
+                pass  # the examiner names the fault
+            if (examined := examiner.examine(row)) is not None:
                 checked.append(examined)
         return checked
+
+    def _has_listed_checksum(self, event: StoredEvent) -> bool:
+        return self.carried_checksums.get(event.position) == event_checksum(event)
 
 
 class _Examiner:
