@@ -22,7 +22,7 @@ from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.snapshots.codec import FORMAT
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.history.history import object_history
 from ganger.history.timeline import DAY, build_timeline
 from ganger.history.times.moments import Moment
@@ -80,7 +80,7 @@ def _asked(cluster: Cluster) -> Iterator[tuple[str, list[Question]]]:
 
 def _places(cluster: Cluster) -> tuple[Iterator[int], Iterator[int]]:
     """Positions in the second half of the log: right after snapshots, and right before the next ones."""
-    kept = sorted(Snapshots(cluster.log.store, _STREAM, format=FORMAT).positions())
+    kept = sorted(Snapshots(cluster.log.store, _STREAM, format=SNAPSHOT_FORMAT).positions())
     kept = kept[len(kept) // 2 :]
     pairs = list(pairwise(kept))[:: len(kept) // (6 * RUNS + 1)]
     return (left + 10 for left, _ in pairs[::2]), (right - 1 for _, right in pairs[1::2])

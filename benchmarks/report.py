@@ -15,7 +15,7 @@ from pathlib import Path
 
 from benchmarks.harness import THE_COST, Row
 from benchmarks.sample_logs import folded, gpu_jobs
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.store.engine import open_store
@@ -52,7 +52,9 @@ def measure() -> list[Row]:
         state = folded(log)
         fold_s = time.process_time() - began
         # A store in use has a snapshot near its head.
-        Snapshots(store, log.stream, format=FORMAT).save(state.position, log.head().hash, encode_state(state))
+        Snapshots(store, log.stream, format=SNAPSHOT_FORMAT).save(
+            state.position, log.head().hash, encode_state(state)
+        )
         first, again = [_cpu_s(report)], []
         for _ in range(RUNS):
             add(MORE)

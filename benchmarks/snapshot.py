@@ -9,7 +9,7 @@ from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import BORN, EVENTS_A_GANG, GANG, folded, running
 from benchmarks.workbench import scratch_store
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
 from ganger.store.log import EventLog
@@ -23,7 +23,7 @@ _AT_ONCE: Final = 500
 def measure() -> list[Row]:
     """The rows of this module."""
     with scratch_store(durable=False) as store:
-        log, snapshots = EventLog(store, "bench"), Snapshots(store, "bench", format=FORMAT)
+        log, snapshots = EventLog(store, "bench"), Snapshots(store, "bench", format=SNAPSHOT_FORMAT)
         _fill(log)
         state, weight = _weighed(log)
         head = log.head()

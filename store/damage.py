@@ -14,7 +14,7 @@ from types import MappingProxyType
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state
 from ganger.domain.state.state import State
 from ganger.store.damage_marks import (
     Damage,
@@ -139,7 +139,7 @@ def require_intact_events(log: EventLog, positions: Iterable[int]) -> None:
 
 
 def _load_newest_state(log: EventLog) -> State:
-    snapshots = Snapshots(log.store, log.stream, format=FORMAT)
+    snapshots = Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
     for position in snapshots.positions():  # `load` would delete snapshots that a salvage can use
         body, _ = snapshots.read_body_or_fault(position)
         if body is not None:

@@ -9,7 +9,7 @@ import hashlib
 import zstandard
 from sqlalchemy import ScalarSelect, delete, func, insert, or_, select
 
-from ganger.domain.state.snapshots.codec import FORMAT
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.store.engine import Store
 from ganger.store.snapshots import ZSTD_LEVEL, Snapshot
 from ganger.store.tables import events, snapshots, streams
@@ -19,14 +19,14 @@ def save_prepared_snapshot(store: Store, stream: str, snapshot: Snapshot) -> Non
     """Save `snapshot` as the newest prepared snapshot. The tables may be those of an earlier release."""
     body = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(snapshot.body)
     prepared_id = -_stream_id(stream)
-    is_stale = or_(snapshots.c.position >= snapshot.position, snapshots.c.format != FORMAT)
+    is_stale = or_(snapshots.c.position >= snapshot.position, snapshots.c.format != SNAPSHOT_FORMAT)
     with store.write_transaction() as connection:
         connection.execute(delete(snapshots).where(snapshots.c.stream_id == prepared_id, is_stale))
         connection.execute(
             insert(snapshots).values(
                 stream_id=prepared_id,
                 position=snapshot.position,
-                format=FORMAT,
+                format=SNAPSHOT_FORMAT,
                 chain_hash=snapshot.chain_hash,
                 digest=hashlib.sha256(body).digest(),
                 body=body,
@@ -42,7 +42,7 @@ def load_snapshot_to_continue(store: Store, stream: str) -> Snapshot | None:
         .join_from(
             snapshots, events, (events.c.stream_id == stream_id) & (events.c.position == snapshots.c.position)
         )
-        .where(func.abs(snapshots.c.stream_id) == stream_id, snapshots.c.format == FORMAT)
+        .where(func.abs(snapshots.c.stream_id) == stream_id, snapshots.c.format == SNAPSHOT_FORMAT)
         .where(snapshots.c.chain_hash == events.c.hash)
         .order_by(snapshots.c.position.desc())
     )

@@ -46,7 +46,7 @@ After a new index or cache, or a column that may stay empty, that is the release
 EVENT_RELEASES: Final[dict[tuple[str, int], Release]] = {}
 """For each type and version of an event, the first release that has it."""
 
-BEGINNING_RELEASES: Final[dict[int, Release]] = {22: Release(0, 6, 0)}
+BEGINNING_RELEASES: Final[dict[int, Release]] = {}
 """For each format of the State at a log's beginning, the first release that has it."""
 
 THIS_RELEASE: Final = max(

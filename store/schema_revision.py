@@ -115,20 +115,22 @@ def upgrade(connection: Connection, where: str) -> None:
 
 def streams_with_prepared_snapshots(connection: Connection) -> list[int]:
     """Return the ids of the streams that were prepared for this release. See `prepared_snapshots.py`."""
-    from ganger.domain.state.snapshots.codec import FORMAT
+    from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 
-    query = select(-snapshots.c.stream_id).where(snapshots.c.stream_id < 0, snapshots.c.format == FORMAT)
+    query = select(-snapshots.c.stream_id).where(
+        snapshots.c.stream_id < 0, snapshots.c.format == SNAPSHOT_FORMAT
+    )
     return list(connection.scalars(query.distinct()))
 
 
 def _adopt_prepared_snapshots(connection: Connection) -> None:
     """Replace the snapshots of other releases, so that no process sees the new schema without snapshots."""
-    from ganger.domain.state.snapshots.codec import FORMAT
+    from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 
     for stream_id in streams_with_prepared_snapshots(connection):
         is_prepared = snapshots.c.stream_id == -stream_id
         positions = select(snapshots.c.position).where(is_prepared).correlate(None)
-        is_replaced = (snapshots.c.format != FORMAT) | snapshots.c.position.in_(positions)
+        is_replaced = (snapshots.c.format != SNAPSHOT_FORMAT) | snapshots.c.position.in_(positions)
         connection.execute(delete(snapshots).where(snapshots.c.stream_id == stream_id, is_replaced))
         connection.execute(update(snapshots).where(is_prepared).values(stream_id=stream_id))
 

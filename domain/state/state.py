@@ -181,7 +181,8 @@ class State:
 
         These have the manifests of its objects, and the deletions of the nodes that still have Pods.
         """
-        kinds = (self.pods, self.groups, self.composites, self.node_records, *self.other_objects.values())
+        kinds: list[Mapping[str, Pod | Group | NodeRecord | StoredObject]]
+        kinds = [self.pods, self.groups, self.composites, self.node_records, *self.other_objects.values()]
         manifests = {record.manifest for records in kinds for record in records.values()}
         return (manifests | {since.position for since in self.absent.values()}) - {0}
 

@@ -35,7 +35,7 @@ from ganger.domain.log.events import (
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.advice_replayer import AdviceReplayer
 from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, decode_logged_attempt
@@ -382,7 +382,7 @@ def _has_claims_but_no_claim_objects(state: State) -> bool:
 
 
 def snapshot_store_of(log: EventLog) -> Snapshots:
-    return Snapshots(log.store, log.stream, format=FORMAT)
+    return Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
 
 
 def build_divergence(

@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import Event
-from ganger.domain.state.snapshots.codec import FORMAT as STATE_FORMAT
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.domain.state.state import State
 from ganger.history.times.moments import log_start_time
 from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
@@ -30,7 +30,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import snapshot_interval
 from ganger.worker.past_totals import TOTALS_FORMAT, TotalsBetween, sample_while_folding
 
-FORMAT: Final = (STATE_FORMAT * 1_000 + TOTALS_FORMAT) * 1_000 + JobTracker.FORMAT
+FORMAT: Final = (SNAPSHOT_FORMAT * 1_000 + TOTALS_FORMAT) * 1_000 + JobTracker.FORMAT
 """The version of a checkpoint. If one of the three caches has a new format, the log is folded again."""
 
 CHECKPOINT_EVENTS: Final = 20_000
@@ -231,7 +231,7 @@ def report_cache_of(log: EventLog) -> ReportCache:
 
 
 def snapshots_of(log: EventLog) -> Snapshots:
-    return Snapshots(log.store, log.stream, format=STATE_FORMAT)
+    return Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT)
 
 
 def snapshot_spacing(state: State, *, age: int, is_thinned: bool) -> int:

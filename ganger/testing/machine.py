@@ -36,7 +36,7 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
 from ganger.store.engine import Store, open_store
@@ -340,7 +340,7 @@ class ClusterMachine(RuleBasedStateMachine):
         stored = self.cluster.log.get(position)
         assert stored is not None
         body = encode_state(self.cluster.state_at(position))
-        Snapshots(self.store, self.stream, format=FORMAT).save(position, stored.hash, body)
+        Snapshots(self.store, self.stream, format=SNAPSHOT_FORMAT).save(position, stored.hash, body)
 
     @rule()
     @_defer_first_error

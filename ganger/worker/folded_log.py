@@ -12,7 +12,7 @@ from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.chain import LogHead
 from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack
@@ -298,7 +298,11 @@ def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, TimelineS
     from ganger.store.snapshots import Snapshots
 
     log = EventLog(store, name, is_followed=True)
-    return log, Snapshots(store, name, format=FORMAT), TimelineSampleCache(store, name, format=TOTALS_FORMAT)
+    return (
+        log,
+        Snapshots(store, name, format=SNAPSHOT_FORMAT),
+        TimelineSampleCache(store, name, format=TOTALS_FORMAT),
+    )
 
 
 def first_state(log: EventLog) -> State:

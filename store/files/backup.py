@@ -67,6 +67,9 @@ VERSION: Final = 1
 GUARDED_VERSION: Final = 2
 """The same format, for a backup that 0.5.0 cannot read. That release checks only the version."""
 
+_REMEMBERS_DAMAGE: Final = Release(0, 6, 0)
+"""An earlier release would restore a backup without its `removed_damage`."""
+
 MAX_LINE_BYTES: Final = 1 << 30
 """No database stores a longer line."""
 
@@ -204,7 +207,7 @@ def _write_clusters(
     ends = {stream.name: stream.position for stream in heads}
     with store.read_transaction() as connection:
         clusters = [(stream, _read_cluster_header(connection, stream, ends)) for stream in heads]
-        oldest = _oldest_release(connection, heads)
+        oldest = _oldest_release(connection, clusters)
     total = sum(stream.position for stream, _ in clusters)
     header = _Header(
         clusters=len(clusters),
@@ -324,11 +327,15 @@ class _HashingWriter:
         return self._hash.hexdigest()
 
 
-def _oldest_release(connection: Connection, heads: list[_StreamHead]) -> Release:
+def _oldest_release(connection: Connection, clusters: list[tuple[_StreamHead, _ClusterHeader]]) -> Release:
     """Return the oldest release that can read the logs. A backup does not depend on the store's schema."""
-    stored = [each.release for each in read_requirements(connection) if not is_schema(each)]
-    salvaged = [BEGINNING_RELEASES[each.start.state_format] for each in heads if each.start is not None]
-    return max([BASELINE, *stored, *salvaged])
+    releases = [each.release for each in read_requirements(connection) if not is_schema(each)]
+    for stream, header in clusters:
+        if stream.start is not None:  # a salvage has built this beginning
+            releases.append(BEGINNING_RELEASES.get(stream.start.state_format, BASELINE))
+        if header.removed_damage:
+            releases.append(_REMEMBERS_DAMAGE)
+    return max(releases, default=BASELINE)
 
 
 def _read_stream_heads(connection: Connection) -> list[_StreamHead]:

@@ -237,8 +237,7 @@ def test_salvage_saves_the_intact_part_and_keeps_the_evidence(cluster, store, ga
     note = ganger("db", "backup", "--salvage", "saved").err
     assert loss in note
     assert "The damaged store keeps" in note
-    has_new_beginning = kept[0] > 1
-    assert json.loads(first_line_of(Path("saved")))["version"] == (2 if has_new_beginning else 1)
+    assert json.loads(first_line_of(Path("saved")))["oldestRelease"] != "0.5.0"
     assert "restored 2 clusters" in ganger.out("--store", "new.db", "db", "restore", "saved")
     assert event_rows(store) == evidence
     assert ganger("--store", "new.db", "get", "nodes", "-o", "json").out == objects

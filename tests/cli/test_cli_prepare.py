@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.store.engine import open_store, schema_versions
 from ganger.store.snapshots import Snapshots
 from ganger.worker.clocks import VirtualClock
@@ -23,18 +23,18 @@ def test_prepared_snapshots_are_hidden_until_the_upgrade(store, location, ganger
     cluster.apply([node("a"), node("b"), node("c")])
     ganger.out("db", "prepare")
     cluster.apply([node("d"), node("e"), node("f")])
-    earlier = Snapshots(store, "default", format=FORMAT - 1)
+    earlier = Snapshots(store, "default", format=SNAPSHOT_FORMAT - 1)
     earlier.save(5, cluster.log.get(5).hash, b"old")
     downgrade(store, "0010")
 
     assert ganger.out("db", "prepare") == "prepared cluster 'default' up to position 6\n"
     assert schema_versions(location).current == "0010"
     with closing(open_store(location, create=False, read_only=True)) as older:
-        earlier = Snapshots(older, "default", format=FORMAT - 1)
+        earlier = Snapshots(older, "default", format=SNAPSHOT_FORMAT - 1)
         assert (earlier.load().snapshot.body, earlier.positions()) == (b"old", [5])
 
     ganger.out("db", "upgrade", "--schema-only")
-    current = Snapshots(store, "default", format=FORMAT)
+    current = Snapshots(store, "default", format=SNAPSHOT_FORMAT)
     assert current.positions() == [6, 5, 3, 2]
     assert current.load().snapshot.body == encode_state(cluster.state)
 

@@ -22,7 +22,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
@@ -331,7 +331,7 @@ def save_snapshot(cluster: Cluster, store: Store, position: int, body: bytes | N
     assert stored is not None
     if body is None:
         body = encode_state(cluster.state_at(position))
-    Snapshots(store, cluster.log.stream, format=FORMAT).save(position, stored.hash, body)
+    Snapshots(store, cluster.log.stream, format=SNAPSHOT_FORMAT).save(position, stored.hash, body)
 
 
 @pytest.fixture
@@ -386,7 +386,7 @@ def test_snapshots_are_taken_as_the_log_grows(
     cluster = Cluster.open(shared_store, stream, clock=clock)
     for number in range(3):
         cluster.apply([pod(f"p{number}-{index}") for index in range(3)])
-    assert Snapshots(shared_store, stream, format=FORMAT).positions() == [9, 6]
+    assert Snapshots(shared_store, stream, format=SNAPSHOT_FORMAT).positions() == [9, 6]
     assert encode_state(Cluster.open(shared_store, stream, clock=clock).state) == encode_state(cluster.state)
 
 
@@ -410,10 +410,10 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
         monkeypatch.setattr(folded_log, name, value)
     cluster = Cluster.open(shared_store, stream, clock=clock)
     cluster.apply([pod(f"old-{index}", schedulerName="other") for index in range(10)])
-    before = Snapshots(shared_store, stream, format=FORMAT).positions()
+    before = Snapshots(shared_store, stream, format=SNAPSHOT_FORMAT).positions()
     for index in range(4):
         cluster.apply([pod(f"p{index}", schedulerName="other")])
-    after = Snapshots(shared_store, stream, format=FORMAT).positions()
+    after = Snapshots(shared_store, stream, format=SNAPSHOT_FORMAT).positions()
     assert before == [10]
     expected = [position for position in range(11, 15) if position % apart == 0]
     assert sorted(set(after) - set(before)) == expected
@@ -471,7 +471,7 @@ def test_reading_past_state_saves_snapshot_near_that_position(
     for index in range(50):
         cluster.apply([pod(f"p{index}")])
     monkeypatch.setattr(folded_log, "WAYPOINT_EVERY", 10)
-    kept = Snapshots(shared_store, stream, format=FORMAT)
+    kept = Snapshots(shared_store, stream, format=SNAPSHOT_FORMAT)
 
     there = encode_state(cluster.state_at(37))
 

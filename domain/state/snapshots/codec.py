@@ -24,17 +24,19 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SpecCache
 
-FORMAT = 22
-"""The version of the encoded form. Snapshots with another version are not used."""
+FORMAT = 21
+"""The version of the encoded form."""
+
+SNAPSHOT_FORMAT = FORMAT + 1
+"""The version of a store's snapshots; others are not used. Those up to 21 were folded without a check of the
+events' hashes. A higher FORMAT would rule them out too, but 0.5.0 could then not read a pruned log."""
 
 LAYOUT_DIGEST = "e3c4c264e01ce7a4"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, FORMAT)
-"""The versions in which a window of a log may begin.
+READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, FORMAT)
+"""The versions in which a window of a log may begin. In version 20, a source has no `scope`.
 
-Version 21 has the same fields, but its snapshots were folded without a check of the events' hashes.
-In version 20, a source has no `scope`.
 Version 19 also has no `operator_job` of Pods.
 Version 18 also has no `gpuResources` of a recorder.
 Version 17 also has no records of jobs, and names the owner of a vacancy without its kind.

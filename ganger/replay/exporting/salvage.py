@@ -15,7 +15,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import FORMAT, READABLE_FORMATS, decode_state
+from ganger.domain.state.snapshots.codec import READABLE_FORMATS, SNAPSHOT_FORMAT, decode_state
 from ganger.domain.state.state import State
 from ganger.replay.exporting.log_window import (
     batch_boundary_after,
@@ -57,7 +57,7 @@ def _find_unreadable_event(log: EventLog) -> tuple[Damage, ...]:
 
 def _snapshots_after_all_damage(log: EventLog, damage: int) -> list[int]:
     """Return the positions of the snapshots after which the log is intact, oldest first."""
-    positions = sorted(Snapshots(log.store, log.stream, format=FORMAT).positions())
+    positions = sorted(Snapshots(log.store, log.stream, format=SNAPSHOT_FORMAT).positions())
     while positions := [each for each in positions if each > damage]:
         with suppress(*_DAMAGE):  # the mark has only the first page that the database cannot read
             verify_events_after(log, positions[0])
@@ -88,7 +88,7 @@ def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents:
 
 def _load_snapshot(log: EventLog, position: int) -> State:
     """Load a snapshot, also of an earlier release: a damaged log cannot be folded again."""
-    for version in reversed(READABLE_FORMATS):
+    for version in (SNAPSHOT_FORMAT, *reversed(READABLE_FORMATS)):
         body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
         if body is not None:
             return decode_state(body)

@@ -5,7 +5,7 @@ from tempfile import SpooledTemporaryFile
 from typing import BinaryIO, cast
 
 from ganger.domain.log.events import Event, GroupAttempted
-from ganger.domain.state.snapshots.codec import FORMAT, encode_state
+from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
@@ -40,7 +40,7 @@ class Fork:
         self.branch = Branch(parent.log, moment.position)
         self.clock = VirtualClock(moment.now)
         self.cluster = Cluster(
-            self.branch, BranchSnapshots(self.branch, body, format=FORMAT), clock=self.clock
+            self.branch, BranchSnapshots(self.branch, body, format=SNAPSHOT_FORMAT), clock=self.clock
         )
         has_record = parent.is_observed and moment.position < head
         self.requests = (RecordReplayer if has_record else RequestReplayer)(parent, self.cluster, head)
