@@ -10,6 +10,7 @@ import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from types import MappingProxyType
+from typing import Final
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.upcasters import EVENT_READER
@@ -29,6 +30,11 @@ from ganger.store.errors import DamagedEvent, DamageFound, MarkedAsDamaged, Stor
 from ganger.store.log import PAGE, EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import Progress, find_damage, verify_events_after
+
+_NOT_MARKED: Final = (
+    "cluster %r could not be marked as damaged, so its writers may go on. That needs the right to update the"
+    " columns damage and found_damage of the table streams: %s"
+)
 
 logger = logging.getLogger("ganger.store")
 
@@ -93,7 +99,12 @@ def mark_damage(log: EventLog, positions: Collection[int] | None) -> DamageMark:
     A new connection checks them: the first read may have been wrong, or from before a repair or a failover.
     Returns the mark, also if the store does not allow to write it.
     """
+    mark = _assess_and_store(log, positions)
     log.store.suspected_damage.difference_update((log.stream, each) for each in positions or ())
+    return mark
+
+
+def _assess_and_store(log: EventLog, positions: Collection[int] | None) -> DamageMark:
     if log.store.older_revision is None:  # older tables have no place for the mark
         try:
             with closing(log.store.open_writable_twin()) as store:
@@ -102,7 +113,7 @@ def mark_damage(log: EventLog, positions: Collection[int] | None) -> DamageMark:
                 _add_to_stored_mark(current, mark)
                 return mark
         except StoreError as refusal:
-            logger.warning("cluster %r could not be marked as damaged: %s", log.stream, refusal)
+            logger.warning(_NOT_MARKED, log.stream, refusal)
     return _assess(log, positions)
 
 

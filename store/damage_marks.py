@@ -24,11 +24,12 @@ class Damage(msgspec.Struct, frozen=True, order=True):
         return range(self.first, self.last + 1)
 
     def describe(self) -> str:
-        return f"{describe_positions(self.first, self.last)}: {self.fault}"
+        return describe_range(self.first, self.last, self.fault)
 
 
-def describe_positions(first: int, last: int) -> str:
-    return f"position {first}" if first == last else f"positions {first} to {last}"
+def describe_range(first: int, last: int, fault: str) -> str:
+    others = f", and no event up to position {last} can be used" if last > first else ""
+    return f"position {first}: {fault}{others}"
 
 
 class DamageMark(NamedTuple):

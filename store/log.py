@@ -379,16 +379,12 @@ class EventLog:
             return head
 
     def position_at(self, at: int) -> int:
-        """Return the last position at or before a time (µs); if none, the one before the first event."""
+        """Return the last position at or before a time (µs); if none, the one before the first event.
+
+        A damaged event can be on the wrong side of that position, but no intact event.
+        """
         with self.store.read_transaction() as connection:
-            low, high = (each.position for each in self._reader.start_and_head(connection))
-            while low < high:
-                middle = (low + high + 1) // 2
-                if self._reader.time_up_to(connection, middle) <= at:
-                    low = middle
-                else:
-                    high = middle - 1
-            return low
+            return self._reader.position_at(connection, at)
 
     def _try_append_without_lock(
         self, batches: Sequence[EventBatch], expected: int | None

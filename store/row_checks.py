@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 import msgspec
-from sqlalchemy import Connection, select
+from sqlalchemy import Connection, exists, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
@@ -37,6 +37,7 @@ HASH_BEFORE: Final = (
 )
 """For a query of `events`: the hash of the row before each row."""
 
+_UNCHECKED: Final = "the event cannot be checked, since the event at position {} is missing"
 _UNREADABLE: Final = (CorruptLog, AttributeError, TypeError)
 
 _as_event: Callable[[Row], StoredEvent] = partial(tuple.__new__, StoredEvent)
@@ -111,12 +112,18 @@ class _Examiner:
             raise CorruptLog(MISSING_EVENT)
         event = StoredEvent(position, kind, at, decompress_line(stored, position), digest)
         if not (isinstance(digest, bytes) and self._has_right_hash(event)):
-            raise CorruptLog(WRONG_HASH)
+            raise CorruptLog(
+                _UNCHECKED.format(position - 1) if self._is_missing(position - 1) else WRONG_HASH
+            )
         try:
             require_columns_of_line(event, decode_line(event.line))
         except msgspec.DecodeError as error:
             raise CorruptLog(f"the line is not an event: {error}") from error
         return event
+
+    def _is_missing(self, position: int) -> bool:
+        stored = exists().where(events.c.stream_id == self._stream_id, events.c.position == position)
+        return position > self._begins and not self._connection.scalar(select(stored))
 
     def _has_right_hash(self, event: StoredEvent) -> bool:
         if event.position <= self._begins and self._checksums is not None:

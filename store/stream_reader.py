@@ -1,6 +1,7 @@
 """The SELECT statements of an event log. `log.py` has its transactions, pages and checks."""
 
 import sys
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain
 from operator import attrgetter, itemgetter
@@ -95,6 +96,8 @@ _HEAD = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us
     streams.c.name == bindparam("stream")
 )
 _AT: Final = bindparam("position", type_=events.c.position.type)
+_TIME_AT: Final = _EVENTS.with_only_columns(events.c.at_us).where(events.c.position == _AT)
+_EVENTS_AT_A_PROBE: Final = 100
 _HASH_AT: Final = (
     select(case((beginnings.c.position == _AT, beginnings.c.chain_hash), else_=events.c.hash))
     .select_from(streams)
@@ -136,11 +139,29 @@ class StreamReader:
         """Return the chain hash at `position`; None if it was pruned or does not exist."""
         return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
 
-    def time_up_to(self, connection: Connection, position: int) -> int:
-        """Return the time of the event at `position` or, if that is missing, of the last one before it."""
-        own = events.c.stream_id == self.stream_id(connection)
-        times = select(events.c.at_us).where(own, events.c.position <= position)
-        return connection.scalar(times.order_by(events.c.position.desc()).limit(1)) or 0
+    def position_at(self, connection: Connection, at: int) -> int:
+        """Search the unchecked times first. The result is right if the events around it are intact."""
+        begins, head = (each.position for each in self.start_and_head(connection))
+        positions, stream_id = range(begins + 1, head + 1), self.stream_id(connection)
+
+        def unchecked_time(position: int) -> int:
+            time = connection.scalar(_TIME_AT, {"stream_id": stream_id, "position": position})
+            return time if isinstance(time, int) else 0
+
+        def last_intact(position: int) -> LogHead:
+            for until in range(position, begins, -_EVENTS_AT_A_PROBE):
+                earlier = self.events_between(connection, max(begins, until - _EVENTS_AT_A_PROBE), until)
+                for each in reversed(earlier):
+                    if isinstance(each, StoredEvent):
+                        return LogHead(each.position, each.hash, each.at)
+            return EMPTY_HEAD
+
+        found = begins + bisect_right(positions, at, key=unchecked_time)
+        around = self.events_at(connection, [each for each in (found, found + 1) if each in positions])
+        if all(isinstance(each, StoredEvent) for each in around):
+            return found
+        latest = begins + bisect_right(positions, at, key=lambda position: last_intact(position).at)
+        return max(last_intact(latest).position, min(found, latest))
 
     def events_between(self, connection: Connection, after: int, until: int) -> list[CheckedEvent]:
         """Return what is at each position of a range, except at those that are not in the log."""

@@ -51,7 +51,7 @@ MESSAGE_WORDS: Final = frozenset(
     unschedulable until untolerated unused up updated usage use used uses using validating value victims
     violates violation volcano volume volumes wait waiting waits was webhook were when which while will with
     within without worker workload workloads would wouldn x509 yet zone
-    ConfigMap consuming follower leader
+    ConfigMap consuming follower leader cohort events inactive prioritization reclamation
     attempted avoided belongs comes counts earlier fail freed full later longer paused releasing stayed stuck
     """.split()
 )

@@ -15,7 +15,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import rfc3339
 from ganger.replay.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog
-from ganger.store.damage_marks import Damage, describe_positions
+from ganger.store.damage_marks import Damage, describe_range
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import parse_header
 from ganger.store.files.compression import first_line_of
@@ -117,8 +117,8 @@ def print_verification(found: Verification) -> None:
 
 
 def _describe_range(damage: DamagedRange) -> str:
-    positions = describe_positions(damage.first, damage.last)
-    return escape_to_one_line(f"{positions}, found at {damage.found_at}: {damage.fault}")
+    fault = escape_to_one_line(describe_range(damage.first, damage.last, damage.fault))
+    return f"{fault} (found at {damage.found_at})"
 
 
 def _as_ranges(damage: Iterable[Damage]) -> tuple[DamagedRange, ...]:

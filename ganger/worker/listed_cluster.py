@@ -102,7 +102,7 @@ class UnwrittenLog(EventLog):
             keys = [key for key in keys if key.startswith(f"{namespace}/")]
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
-    def _read_matching_events(
+    def _scan_matching_events(
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         if "subject" in what:

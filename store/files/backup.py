@@ -99,6 +99,7 @@ class IntactPart(NamedTuple):
     damage: tuple[Damage, ...]
     start: LogStartWithEvents | None
     until: int
+    is_start_unchecked: bool = False
 
 
 Salvage = Callable[[EventLog], IntactPart | None]

@@ -98,7 +98,8 @@ def test_damage_that_a_read_only_server_finds_stops_all_writers_until_a_repair(
         assert api.client.get("/livez").status_code == 200
         assert len(api.get(NODES)["items"]) == 4
         assert WAY_OUT in ganger.error("log", "prune", "--before", "3")
-        assert WAY_OUT in ganger("db", "upgrade").err
+        upgrade = ganger("db", "upgrade")
+        assert (upgrade.code, WAY_OUT in upgrade.err) == (1, True)
 
         assert ganger("log", "verify").code == 0
         api.post(NODES, node("new"))
@@ -164,7 +165,8 @@ def test_damaged_history_stops_no_writer_and_is_remembered_after_its_prune(clust
     ganger.out("db", "backup", "saved")
     ganger.out("--store", "new.db", "db", "restore", "saved")
     for each in (location, "new.db"):
-        assert f"position 3, found at {damage['foundAt']}" in ganger.out("--store", each, "log", "verify")
+        printed = ganger.out("--store", each, "log", "verify")
+        assert f"position 3: {damage['fault']} (found at {damage['foundAt']})" in printed
 
 
 @pytest.mark.slow
@@ -294,3 +296,26 @@ def test_salvage_survives_a_damaged_carried_event_once_its_object_is_gone(cluste
     ganger.out("--store", "new.db", "db", "restore", "saved")
     ganger.out("--store", "new.db", "log", "verify")
     assert ganger.out("--store", "new.db", "get", "nodes", "-o", "json") == objects
+
+
+@pytest.mark.slow
+@on_sqlite
+def test_damaged_attempt_of_a_waiting_pod_blocks_neither_why_nor_salvage_nor_prune(cluster, store, ganger):
+    cluster.apply([pod("huge", cpu="9000")])
+    Worker(cluster).settle(cluster.clock)
+    for name in ("a", "b"):
+        cluster.apply([{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}])
+
+    def causes():
+        answer = json.loads(ganger("why", "pod/huge", "-o", "json").out)
+        listed = json.loads(ganger("why", "-A", "-o", "json").out)["items"]
+        return [each["findings"][0]["code"] for each in (answer, *listed)]
+
+    intact = causes()
+    assert cluster.log.get(14).type == "GroupAttempted"
+    replace_line(store, 14, b"{}")
+    assert causes() == intact
+    assert "has its present state" in ganger("db", "backup", "--salvage", "saved").err
+    assert "removes damage" in ganger("log", "prune", "--before", "16").err
+    assert causes() == intact
+    assert ganger("log", "verify", "-", stdin=ganger.out("log", "export")).code == 0

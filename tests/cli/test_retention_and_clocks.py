@@ -1,7 +1,5 @@
 """No history is deleted because a clock has jumped."""
 
-import threading
-
 import pytest
 
 from ganger.domain.kube.times import SECOND
@@ -9,6 +7,7 @@ from ganger.replay.exporting.retention import prune_in_background
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
 from support.objects.build import node
+from support.stores.waiting import wait_for
 
 DAY = 86_400 * SECOND
 
@@ -31,10 +30,8 @@ def jumped(sqlite_store):
 @pytest.mark.parametrize("has_restarted", [False, True], ids=["during the jump", "after a restart"])
 def test_retention_removes_only_really_old_events_after_a_clock_jump(jumped, has_restarted):
     cluster = Cluster.open(jumped.log.store, "default", clock=SystemClock()) if has_restarted else jumped
-    cut, pruned = threading.Event(), cluster.log.position_at
-    cluster.log.position_at = lambda at: cut.set() or pruned(at)
     with prune_in_background(cluster, 30 * DAY, print):
-        assert cut.wait(30)
+        wait_for(cluster.log.position_before_start)
     assert cluster.log.position_before_start() == 2
 
 

@@ -245,3 +245,21 @@ def damage(log: EventLog, tamper: Tamper) -> None:
     with log.store.write_transaction() as connection:
         stream_id = connection.execute(select(streams.c.id).where(streams.c.name == log.stream)).scalar_one()
         tamper(connection, stream_id)
+
+
+@pytest.mark.slow(one_in=2)
+@pytest.mark.parametrize("wrong_time", [0, 99])
+def test_a_damaged_time_moves_no_intact_event_across_a_cut(log: EventLog, wrong_time: int) -> None:
+    positions = range(1, 8)
+    for position in positions:
+        log.append(drafts(1), at=position)
+
+    def set_time(position: int, time: int) -> None:
+        change = update(events).values(at_us=time).filter_by(position=position)
+        damage(log, lambda connection, stream_id: connection.execute(change.filter_by(stream_id=stream_id)))
+
+    for damaged in positions:
+        set_time(damaged, wrong_time)
+        for at in positions:
+            assert set(positions[: log.position_at(at)]) ^ set(positions[:at]) <= {damaged}
+        set_time(damaged, damaged)

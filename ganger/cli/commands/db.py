@@ -155,11 +155,15 @@ def prepare(settings: Settings) -> None:
     help="How long to wait for a lock, as behind pg_dump.",
 )
 @pass_settings
-def upgrade(settings: Settings, schema_only: bool, timeout: float) -> None:
-    """Upgrade the schema of the store, or create it. Then build what its caches lack."""
+def upgrade(settings: Settings, schema_only: bool, timeout: float) -> int:
+    """Upgrade the schema of the store, or create it. Then build what its caches lack.
+
+    Exit code 1: a cluster refuses writes, since its log is damaged. --schema-only does not check that.
+    """
     from ganger.cli.open_cluster import build_caches_or_warn
     from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
+    from ganger.store.log import EventLog
 
     before, now = upgrade_store(settings.store, timeout_s=timeout)
     if before == now:
@@ -169,9 +173,11 @@ def upgrade(settings: Settings, schema_only: bool, timeout: float) -> None:
     else:
         print(f"{before} ({_NEWER_BUT_USABLE})")
     if schema_only:
-        return
+        return 0
     with closing(open_store(settings.store, create=False)) as store:
-        build_caches_or_warn(store, stream_names(store))
+        names = stream_names(store)
+        build_caches_or_warn(store, names)
+        return 1 if any(EventLog(store, name).read_harm() for name in names) else 0
 
 
 def _describe_version(version: "StoreVersion") -> str:
@@ -209,6 +215,10 @@ def _salvage_and_print_loss(log: "EventLog") -> "IntactPart | None":
         loss = (
             f"has its present state, but lacks its history up to position {cut.position} ({rfc3339(cut.at)})"
         )
+        if part.is_start_unchecked:
+            loss += (
+                ". That state is from a snapshot of an earlier release, which may have taken in the damage"
+            )
     elif part.until:
         loss = f"lacks its present state: it ends at position {part.until} of {log.head().position}"
     else:

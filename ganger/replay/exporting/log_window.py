@@ -133,12 +133,11 @@ def intact_older_event_positions(log: EventLog, state: State) -> list[int]:
 
     Raises DamagedEvent if no log can begin at `state` without such an event.
     """
-    required = state.needed_positions() | attempt_positions_of_queue(state)
     with skipping_damage():
         needed = older_event_positions_needed(log, state)
     kept = {each.position for each in _intact_events_at(log, needed)}
     if len(kept) < len(needed):
-        require_intact_events(log, required - kept)
+        require_intact_events(log, state.needed_positions() - kept)
         for stored in _intact_events_at(log, needed):
             event = EVENT_READER.decode_event(stored.type, stored.line)
             attempt = explaining_attempt_position(event, decode_line(stored.line))

@@ -31,6 +31,7 @@ from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_events_after, verify_log
 
+_FIRST_CHECKED_FORMAT: Final = 22
 _DAMAGE: Final = (CorruptLog, StoreDamaged, msgspec.DecodeError)
 
 
@@ -42,7 +43,9 @@ def find_intact_part(log: EventLog) -> IntactPart | None:
     damage = mark.found or _find_unreadable_event(log)
     for snapshot in _with_doubling_steps(_snapshots_after_all_damage(log, damage[-1].last)):
         with suppress(*_DAMAGE):  # at a later snapshot, the damaged event's object may be gone
-            return IntactPart(damage, _build_verified_start(log, snapshot), log.head().position)
+            state, version = _load_snapshot(log, snapshot)
+            start = _build_verified_start(log, state)
+            return IntactPart(damage, start, log.head().position, version < _FIRST_CHECKED_FORMAT)
     return IntactPart(damage, None, _last_whole_batch_before(log, damage[0].first))
 
 
@@ -75,23 +78,24 @@ def _with_doubling_steps(positions: Sequence[int]) -> Iterator[int]:
     yield from positions[-1:]
 
 
-def _build_verified_start(log: EventLog, snapshot: int) -> LogStartWithEvents:
+def _build_verified_start(log: EventLog, state: State) -> LogStartWithEvents:
     """Build the start of a window at a snapshot. Raises CorruptLog if it would rest on damaged data."""
+    snapshot = state.position
     cut = batch_boundary_after(log, snapshot)
     rest_of_batch = (EVENT_READER.decode_event(each.type, each.line) for each in log.read(snapshot, cut))
-    state = fold(_load_snapshot(log, snapshot), rest_of_batch)
+    fold(state, rest_of_batch)
     needed = intact_older_event_positions(log, state)
     (last,) = log.events_at_positions([cut])
     start = build_window_start(state, last.hash)
     return LogStartWithEvents(start.head, start.line, [each.line for each in log.events_at_positions(needed)])
 
 
-def _load_snapshot(log: EventLog, position: int) -> State:
-    """Load a snapshot, also of an earlier release: a damaged log cannot be folded again."""
+def _load_snapshot(log: EventLog, position: int) -> tuple[State, int]:
+    """Load a snapshot with its format, also of an earlier release: a damaged log cannot be folded again."""
     for version in (SNAPSHOT_FORMAT, *reversed(READABLE_FORMATS)):
         body, _ = Snapshots(log.store, log.stream, format=version).read_body_or_fault(position)
         if body is not None:
-            return decode_state(body)
+            return decode_state(body), version
     raise CorruptLog("the snapshot cannot be used", position=position)
 
 

@@ -119,7 +119,7 @@ class _LogValidator:
             for record in records_of(self._state, kind.name).values()
         }
         attempts = attempt_positions_of_queue(self._state)
-        missing = attempts | records.keys()
+        missing = set(records)  # an attempt is missing if it was damaged
         seen: set[int] = set()
         for stored in carried:
             with _reraise_as_corrupt_log(stored):

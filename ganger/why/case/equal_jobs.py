@@ -24,9 +24,9 @@ from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import STATEFUL_SET_OWNER, PodRole
 from ganger.domain.workloads.read_kinds.events import stored_events
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
-from ganger.history.history import require_attempt_payload
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.past_cluster import read_attempt_if_intact
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.counterfactuals.anti_affinity import AntiAffinityIndex
 
@@ -212,18 +212,14 @@ def _first_case_with_equal_attempt(case: Case, unit: SchedulingUnit, likeness: H
     shared, entity = case.shared, unit.entity
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
+    if (logged := read_attempt_if_intact(shared.log, entity.last_attempt)) is None:
+        return case
     if not case.state.gpu.holds:  # an earlier release may have held nodes without logging that
-        likeness = likeness, require_attempt_payload(shared.log.event(entity.last_attempt)).scheduler
+        likeness = likeness, logged.attempt.scheduler
     first = _get_or_cache_case_by_key(case, likeness)
     if first.unit is not None and first.unit.fresh_refused_attempt is not None:
         return first
-    return _get_or_cache_case_by_key(
-        case,
-        (
-            likeness,
-            _encode_attempt_without_names(require_attempt_payload(shared.log.event(entity.findings_at))),
-        ),
-    )
+    return _get_or_cache_case_by_key(case, (likeness, _encode_attempt_without_names(logged.findings)))
 
 
 def _encode_attempt_without_names(attempt: GroupAttempted) -> bytes:

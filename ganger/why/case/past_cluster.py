@@ -1,6 +1,7 @@
 """Reads from the log what an explanation of placement needs in addition to the State."""
 
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import takewhile
 from typing import Final
 
@@ -8,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import was_ever_in_log
 from ganger.domain.describing.figures import LogMoment
-from ganger.domain.errors import NotFound
+from ganger.domain.errors import Expired, NotFound
 from ganger.domain.kube.kinds import NODE, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import by_count, format_pod_names
@@ -32,6 +33,7 @@ from ganger.history.history import (
 from ganger.history.lookup.find import found_in_namespaces_text, namespaces_with_name, with_date_of_cut
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
+from ganger.store.skipped_damage import dropped_at_damage
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.detail_levels import (
     add_repeated_details,
@@ -99,6 +101,13 @@ def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
         return RecordedAttempt(position, attempt, position, attempt)
     findings = require_attempt_payload(cluster.event(attempt.same_as))
     return RecordedAttempt(position, attempt, attempt.same_as, findings)
+
+
+def read_attempt_if_intact(cluster: Cluster, position: int) -> RecordedAttempt | None:
+    """Read an attempt; None if it is damaged, or was pruned for that reason."""
+    with dropped_at_damage(), suppress(Expired):
+        return _read_recorded_attempt(cluster, position)
+    return None
 
 
 class PastCluster:
@@ -203,7 +212,7 @@ class PastCluster:
                 if isinstance(record, Pod)
                 else self._last_attempt_position(record)
             )
-        return None if position is None else _read_recorded_attempt(self.cluster, position)
+        return None if position is None else read_attempt_if_intact(self.cluster, position)
 
     def _binding_attempt_position(self, pod: Pod) -> int | None:
         """Return the log position of the scheduling attempt that bound the Pod, or None."""

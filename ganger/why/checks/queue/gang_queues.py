@@ -14,12 +14,13 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
+from ganger.domain.findings.phrase import Phrase, Private, Ref, join_first_few, join_phrases
 from ganger.domain.findings.quota_shortage import QuotaHolder, QuotaRow, QuotaShortage, deciding_rows
 from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.ages import for_duration_suffix
 from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
+from ganger.domain.kube.wording import first_few
 from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import CLUSTER, OVERCOMMIT, SHARE
@@ -38,6 +39,8 @@ UNREADABLE: Final = "queue.unreadable"
 _OF_CLUSTER: Final = (CLUSTER, OVERCOMMIT)
 _CHANGING: Final = (SHARE, OVERCOMMIT)
 """The rules whose limits can rise when other jobs end."""
+
+_ASK_FOR_A_QUEUE = "ask your administrator which queue to use"
 
 
 class GangQueueCheck(Check):
@@ -118,15 +121,12 @@ class GangQueueCheck(Check):
             yield self.unusable_queue_finding(("its PodGroup names no queue",), ("name a queue",))
         elif not chain:
             leaves = [each for each in sorted(tree.queues) if not tree.children(each)]
-            others = join_first_few((each,) for each in leaves)
-            remedy = ("create ", queue_ref(name), *((", or use one of: ", *others) if others else ()))
+            remedy: Phrase = ("create ", queue_ref(name))
             if meant := get_close_matches(name, leaves, 1, 0.8):
-                remedy = (
-                    "use ",
-                    queue_ref(meant[0]),
-                    ", which was probably meant, or create ",
-                    queue_ref(name),
-                )
+                likely = f"use Queue {meant[0]}, which was probably meant, or "
+                remedy = (Private(queue_ref(meant[0]), likely, f"{_ASK_FOR_A_QUEUE}, or "), *remedy)
+            elif leaves:
+                remedy = (*remedy, ", or ", _choice_of_queues("use one of", leaves))
             yield self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
         else:
             why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")
@@ -144,9 +144,7 @@ class GangQueueCheck(Check):
     def non_leaf_queue_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         if children := tree.children(gang.queue):
             why = (queue_ref(gang.queue), " has queues below it, and only a queue without any takes jobs")
-            yield self.unusable_queue_finding(
-                why, ("use a queue below it: ", *join_first_few((each,) for each in children))
-            )
+            yield self.unusable_queue_finding(why, (_choice_of_queues("use a queue below it", children),))
 
     def over_limit_findings(
         self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
@@ -294,3 +292,8 @@ def queue_ref(name: str) -> Ref:
 def amount_text(resource: str, amount: int) -> str:
     """Format an amount of `resource`. KAI's GPUs are in thousandths, as cpu is."""
     return format_amount(CPU if resource == GPU else resource, amount)
+
+
+def _choice_of_queues(advice: str, names: Sequence[str]) -> Private:
+    """A tenant sees only the queues that it has used, so it may have to ask for a name."""
+    return Private(queue_ref(names[0]), f"{advice}: {first_few(names)}", _ASK_FOR_A_QUEUE)
