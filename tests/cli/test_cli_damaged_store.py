@@ -309,7 +309,7 @@ def test_damaged_attempt_of_a_waiting_pod_blocks_neither_why_nor_salvage_nor_pru
     def causes():
         answer = json.loads(ganger("why", "pod/huge", "-o", "json").out)
         listed = json.loads(ganger("why", "-A", "-o", "json").out)["items"]
-        return [each["findings"][0]["code"] for each in (answer, *listed)]
+        return answer["outlook"], [each["findings"][0]["code"] for each in (answer, *listed)]
 
     intact = causes()
     assert cluster.log.get(14).type == "GroupAttempted"

@@ -91,7 +91,7 @@ def assert_is_headline(cause, answer):
 
 @pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("is_pruned", [False, True], ids=["whole", "pruned"])
-@settings(max_examples=rounds(1, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
+@settings(max_examples=rounds(2, full=30), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(seed=st.integers(0))
 def test_causes_agree_with_why_in_all_pages_and_counts(new_log, is_pruned, seed):
     random = Random(seed)

@@ -123,7 +123,8 @@ class PastCluster:
     ) -> Analysis:
         """Return the scheduling analysis of an existing object, using its logged attempt and eviction.
 
-        `findings` replace those of its last attempt. `next_step` is passed to `explain`.
+        `findings` replace those of its last attempt, or all of a damaged one.
+        `next_step` is passed to `explain`.
         """
         bound = self._binding_event(record) if isinstance(record, Pod) else None
         binding = None
@@ -132,6 +133,8 @@ class PastCluster:
         attempt = self.deciding_attempt(kind, record)
         if attempt is not None and findings is not None:
             attempt = attempt._replace(findings=findings)
+        elif findings is not None and (lost := last_attempt_position(self.state, kind.name, record.key)):
+            attempt = RecordedAttempt(lost, findings, lost, findings)
         analysis = explain(
             self.state,
             kind.name,

@@ -123,6 +123,8 @@ class SchedulingUnit(PendingPods):
             return past.analyze_object(kind_named(kind), self.record, next_step=then)
         fresh = self.fresh_refused_attempt
         analysis = past.analyze_object(kind_named(kind), self.record, findings=fresh)
+        if analysis.attempt is None and (fresh := self._retry_if_rejected()):  # the logged one is damaged
+            analysis = past.analyze_object(kind_named(kind), self.record, findings=fresh)
         try:
             if fresh is not None and analysis.attempt is not None and self.level:
                 position = self.state.position
@@ -140,14 +142,14 @@ class SchedulingUnit(PendingPods):
 
         A job is retried only when that can help, so its last logged attempt can be out of date.
         """
+        is_current = self.entity is not None and self.entity.last_attempt == self.state.position
+        if self.state.policy is None and (self.shared is not None or is_current):
+            return None
+        return self._retry_if_rejected()
+
+    def _retry_if_rejected(self) -> GroupAttempted | None:
         entity = self.entity
-        if entity is None or entity.gate is not None:
-            return None
-        if self.state.policy is None and (
-            self.shared is not None or entity.last_attempt == self.state.position
-        ):
-            return None
-        if entity.verdict is not LastOutcome.REJECTED:
+        if entity is None or entity.gate is not None or entity.verdict is not LastOutcome.REJECTED:
             return None
         try:
             attempt = self.trial.decide(entity).attempt
