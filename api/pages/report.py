@@ -32,7 +32,13 @@ from ganger.report.gpu_time_series import mean_gpu_series
 from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.report.report import build_report
 from ganger.report.rows import Projection
-from ganger.report.summary import format_hours, format_percent, mark_lower_bound, summary_sentences
+from ganger.report.summary import (
+    format_hours,
+    format_percent,
+    mark_lower_bound,
+    mark_wait_part,
+    summary_sentences,
+)
 from ganger.report.totals import (
     BY_LABEL,
     GROUPINGS,
@@ -378,5 +384,9 @@ def _format_cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[st
     cells = []
     for name, column in columns.items():
         text = column.text(column.value(group)) if group.jobs or column.text is not format_seconds else "-"
-        cells.append(text if name in _EXACT_COLUMNS else mark_lower_bound(text, group))
+        if name in _WAIT_PARTS:
+            text = mark_wait_part(text, group)
+        elif name not in _EXACT_COLUMNS:
+            text = mark_lower_bound(text, group)
+        cells.append(text)
     return cells

@@ -6,17 +6,18 @@ save stays in its memory.
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 
 from ganger.domain.errors import Expired
-from ganger.domain.kube.times import LATEST
+from ganger.domain.kube.times import EARLIEST, LATEST
 from ganger.domain.log.events import Event
 from ganger.domain.state.snapshots.codec import SNAPSHOT_FORMAT
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.history.times.moments import log_start_time
 from ganger.report.finished_jobs import RoundTimeSums, wait_of_finished_job
 from ganger.report.rows import CapacityStep, JobRow
@@ -51,6 +52,8 @@ class FoldResults(msgspec.Struct):
     sums: RoundTimeSums = msgspec.field(default_factory=RoundTimeSums)
     sample_count: int = 0
     last_sample_position: int = 0
+    cut_at: int = EARLIEST
+    """Jobs that were over by this time are left out, even if their objects still exist."""
 
 
 class CacheFold:
@@ -71,6 +74,8 @@ class CacheFold:
             self.results = FoldResults()
             self.tracker = JobTracker(cluster, cluster.state_at(cache.begins))
             self.results.sums.log_start = self.tracker.state.at
+            if cuts_off_jobs(self.tracker.state):
+                self.results.cut_at = self.tracker.state.at
         else:
             self.results, tracked = split_checkpoint(saved.body)
             self.blocks = list(saved.blocks)
@@ -140,7 +145,7 @@ class CacheFold:
 
     def open_jobs(self) -> list[JobRow]:
         if self._open_jobs is None:
-            self._open_jobs = self.tracker.rows_of_open_jobs()
+            self._open_jobs = jobs_from(self.results.cut_at, self.tracker.rows_of_open_jobs())
         return self._open_jobs
 
     def jobs_in(self, block: JobBlock) -> list[JobRow]:
@@ -172,7 +177,7 @@ class CacheFold:
         closed, capacity = self.tracker.pop_closed_rows()
         if not self._saves_jobs:
             return
-        results.closed += closed
+        results.closed += jobs_from(results.cut_at, closed)
         results.capacity += capacity
         while len(results.closed) >= BLOCK_JOBS:
             self._add_block(results.closed[:BLOCK_JOBS])
@@ -247,6 +252,25 @@ def events_until_stopped(stop: Callable[[], bool], events: Iterator[Event]) -> I
         yield event
         if stop():
             return
+
+
+def cuts_off_jobs(start: State) -> bool:
+    """Return whether a log that begins with `start` leaves out the jobs that were over by then.
+
+    A list of objects has one moment, and its report is about the time before that.
+    """
+    return start.position > 0 and (start.observed is None or start.observed.source not in SNAPSHOT_SOURCES)
+
+
+def jobs_from(start: int, jobs: Iterable[JobRow]) -> list[JobRow]:
+    """Return the jobs that were not over before `start`."""
+    return [
+        job
+        for job in jobs
+        if job.ended is None
+        or (job.created >= start and job.missing_past is None)
+        or latest_time_in_row(job) > start
+    ]
 
 
 def earliest_time_in_row(job: JobRow) -> int:

@@ -10,13 +10,13 @@ from contextlib import suppress
 from msgspec.structs import replace
 
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.report.cache_fold import (
     FORMAT,
     CacheFold,
+    cuts_off_jobs,
     earliest_time_in_row,
+    jobs_from,
     join_checkpoint,
-    latest_time_in_row,
     pack_jobs,
     report_cache_of,
     split_checkpoint,
@@ -62,11 +62,11 @@ def _trim(
     results, tracked = split_checkpoint(saved.body)
     results.sample_count -= cluster.past_totals.count_stored(cache.begins + 1, cut.position)
     blocks = saved.blocks
-    # A list of objects has one moment, and its report is about the time before that.
-    if cut.observed is None or cut.observed.source not in SNAPSHOT_SOURCES:
+    if cuts_off_jobs(cut):
+        results.cut_at = cut.at
         blocks, filtered = _trim_blocks(blocks, read, results.sums, cut.at)
         unsaved.update(filtered)
-        results.closed = _jobs_from(cut.at, results.closed)
+        results.closed = jobs_from(cut.at, results.closed)
         results.capacity = _capacity_from(cut.at, results.capacity)
         tracked = drop_periods_from_checkpoint(tracked, cut.at)
     end = cache.log.head().at
@@ -93,8 +93,8 @@ def _trim_blocks(
         if block.number in sums.block_numbers:
             older = [job for job in jobs if earliest_time_in_row(job) <= start]
             sums.subtract_jobs(older)
-            spanning += _jobs_from(start, older)
-        left = _jobs_from(start, jobs)
+            spanning += jobs_from(start, older)
+        left = jobs_from(start, jobs)
         if not left:
             del staying[block.number]
         elif len(left) < len(jobs):
@@ -104,10 +104,6 @@ def _trim_blocks(
     sums.move_start(start, spanning)
     sums.block_numbers = [staying[each].number for each in sums.block_numbers if each in staying]
     return list(staying.values()), new
-
-
-def _jobs_from(start: int, jobs: Sequence[JobRow]) -> list[JobRow]:
-    return [job for job in jobs if job.created >= start or latest_time_in_row(job) > start]
 
 
 def _capacity_from(start: int, steps: Sequence[CapacityStep]) -> list[CapacityStep]:

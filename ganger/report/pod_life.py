@@ -16,13 +16,12 @@ import msgspec
 
 from ganger.domain.gpus.counts import NO_GPUS, PodGpus
 from ganger.domain.gpus.fractions import GpuFraction
-from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.domain.workloads.stops.merging import PodRun
-from ganger.report.rows import GpuPeriod
+from ganger.report.rows import LOG_DELAY_US, GpuPeriod
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
@@ -31,7 +30,7 @@ class SeenTime(NamedTuple):
     """The time when the log recorded a change, and the delay (`slack`) beyond which it counts as late."""
 
     at: int
-    slack: int = 2 * SECOND
+    slack: int = LOG_DELAY_US
 
     def log_or_object_time(self, own: int | None) -> int:
         """Return the log's finer time, or the object's own timestamp if the log saw the change late."""

@@ -37,12 +37,19 @@ from ganger.report.totals import (
 
 _NONE: Final = NO_QUEUE
 _UNKNOWN_MODEL: Final = "(unknown)"
+_ESTIMATES_NOTE: Final = (
+    "For a job without its past, the GPUs, the creation time and the parts of the wait are estimates (~): "
+    "it may have begun with other Pods."
+)
+_GROUPING_NOTE: Final = (
+    "A job without its past is grouped by what the log still shows, so it may have begun in another group."
+)
 
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
     "queue": lambda job: job.queue or _NONE,
     "size": lambda job: gpu_size_bucket(job.gpus),
-    "model": lambda job: _NONE if (model := job.first_gpu_model) is None else model or _UNKNOWN_MODEL,
+    "model": lambda job: job.first_gpu_model or (_UNKNOWN_MODEL if _may_have_had_gpus(job) else _NONE),
     "job": attrgetter("id"),
 }
 
@@ -111,6 +118,8 @@ def build_report(
             f"The past of {count_noun(without_past, 'job')} before {rfc3339(projection.begin)} is missing, "
             'so a first start can be unknown, and some figures are only "at least" (>=).'
         )
+    if without_past and by != "namespace":
+        notes.append(_ESTIMATES_NOTE if by == "job" else _GROUPING_NOTE)
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
@@ -127,6 +136,10 @@ def build_report(
         stops_at_least=projection.is_snapshot,
         allocated_before_start_at_least=before_unknown_start > 0,
     )
+
+
+def _may_have_had_gpus(job: JobRow) -> bool:
+    return bool(job.allocated or (job.gpus and job.missing_past and job.has_started is not False))
 
 
 class _JobGroupTotals:
@@ -165,7 +178,7 @@ class _JobGroupTotals:
         self.scheduling += scheduling
         self.startup += startup
         self.waits.append(queue + scheduling + startup)
-        self.not_started += job.started is None and not job.may_have_run_earlier
+        self.not_started += job.has_started is False
         self.without_past += job.missing_past is not None
         self.preemptions += len(job.preempted)
         self.stops += job.stops
@@ -238,6 +251,7 @@ def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
         ended=None if job.ended is None else rfc3339(job.ended),
         exact_gpus=to_card_count(job.gpus),
         model=job.first_gpu_model or None,
+        has_started=job.has_started,
         stage=job.stage.name.lower(),
         at_least=job.missing_past is not None,
     )
@@ -265,7 +279,7 @@ def _window_coverage_notes(
 
 def _inexact_gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
     """Yield notes on GPU-hours that are missing, or that rest on a guessed fraction of a GPU."""
-    if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
+    if count := sum(bool(job.gpus) and job.known_start is not None and not job.allocated for job in jobs):
         jobs_without = count_noun(count, "job")
         yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
     if unknown:

@@ -6,8 +6,9 @@ read: what has not ended has the end None.
 
 import enum
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate, pairwise
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -15,6 +16,10 @@ from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, WaitDurations
 from ganger.domain.kube.taints import Taint
+from ganger.domain.kube.times import SECOND
+
+LOG_DELAY_US: Final = 2 * SECOND
+"""A row has the log's time of a change if that is at most so much later than the object's own timestamp."""
 
 
 class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
@@ -44,6 +49,18 @@ class MissingPast(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     until: int
     may_have_run: bool
+
+    def shortest_wait(self, life: JobLifecycle, now: int) -> WaitDurations:
+        """Return the shortest first wait that the whole log can have. Its parts are estimates."""
+        if self.may_have_run:
+            return WaitDurations(0, 0, 0)
+        wait = life.wait_durations(now)
+        begin = max(life.created, min(life.created + LOG_DELAY_US, self.until))
+        end = life.created + sum(wait)
+        if end == self.until:  # what happened just before the cut has the time of the cut
+            end -= LOG_DELAY_US
+        edges = (max(begin, min(edge, end)) for edge in accumulate(wait, initial=life.created))
+        return WaitDurations(*(later - earlier for earlier, later in pairwise(edges)))
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -93,6 +110,13 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.missing_past is not None and self.missing_past.may_have_run
 
     @property
+    def has_started(self) -> bool | None:
+        """Return whether the job has ever started; None if only its missing past could tell."""
+        if self.started is not None:
+            return True
+        return None if self.may_have_run_earlier else False
+
+    @property
     def known_start(self) -> int | None:
         """Return the time of the first start; None if there was no start, or if it may have been cut off."""
         if self.missing_past is None or self.started is None:
@@ -103,8 +127,8 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def known_wait(self, now: int) -> WaitDurations:
         """Return the wait for the first start. With a `missing_past`, that is a lower bound."""
-        if self.may_have_run_earlier:
-            return WaitDurations(0, 0, 0)
+        if self.missing_past is not None:
+            return self.missing_past.shortest_wait(self.lifecycle, now)
         return self.lifecycle.wait_durations(now)
 
     @property

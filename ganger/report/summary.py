@@ -54,6 +54,13 @@ def mark_lower_bound(figure: str, group: ReportGroup) -> str:
     return f">={figure}" if group.at_least and group.jobs else figure
 
 
+def mark_wait_part(length: str, group: ReportGroup) -> str:
+    """Return a formatted part of a wait, with `~` if it is an estimate; `-` if no wait is known."""
+    if not group.jobs or (group.at_least and not group.wait_seconds.max):
+        return "-"
+    return f"~{length}" if group.at_least else length
+
+
 def _describe_waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]

@@ -238,7 +238,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         self.has_begun = True
 
     def has_first_pods(self) -> bool:
-        """Return whether the job's objects prove that it never had other Pods."""
+        """Return whether the job's objects prove that it never had other Pods or containers."""
+        if any(pod.node and pod.started is None and pod.is_failing for pod in self.pods.values()):
+            return False
         if self.subject in self.pods:
             return len(self.pods) == 1
         summary = self._summarize_parts()
@@ -487,8 +489,11 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             missing_past=self.missing_past,
         )
 
-    def with_stops(self, row: JobRow, *, is_complete: bool) -> JobRow:
-        """Add the stops to the job's row. `is_complete` says that the log has the job's whole life."""
+    def with_stops(self, row: JobRow, *, is_complete: bool, after: int | None = None) -> JobRow:
+        """Add the stops to the job's row: all of them, or those `after` a time.
+
+        `is_complete` says that the log has all Pods that the job had in that time.
+        """
         record = self.stops
         has_signs = any(pod.run.signs for pod in self.pods.values()) or any(
             run.signs for run in record.deleted
@@ -497,6 +502,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             return row
         runs = [*record.deleted, *(pod.current_run() for pod in self.pods.values() if pod.node)]
         merged = merge_signs(runs, record.signs, is_complete=is_complete)
+        if after is not None:
+            later = tuple(stop for stop in merged.stops if stop.at > after)
+            merged = replace(merged, stops=later, undated=())
         lacks_pods = row.ended is None and not self.is_deleted
         waits = record.waits_after(merged.stops, lacks_pods=lacks_pods)
         return replace(

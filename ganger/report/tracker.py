@@ -42,7 +42,7 @@ from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.report.tracked_signs import TYPES_WITH_SIGNS, TrackedSigns
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 8
+FORMAT: Final = 9
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.
@@ -125,6 +125,9 @@ class JobTracker:
         if not self._counts_stops:
             return row
         is_watched = bool(self._pods.seen.slack)
+        if is_watched and job.missing_past is not None:
+            # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
+            return job.with_stops(row, is_complete=True, after=job.missing_past.until)
         return job.with_stops(row, is_complete=is_watched and row.created + SECOND > self._kept.begins)
 
     def _time_of_change(self, job: TrackedJob) -> int:

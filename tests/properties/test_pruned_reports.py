@@ -1,6 +1,7 @@
 """A prune changes no report of a window after its cut. The judge folds the whole log, and has no cache."""
 
 import re
+from collections import Counter
 from contextlib import closing, suppress
 from functools import cache
 from itertools import chain, count, groupby, repeat
@@ -14,6 +15,7 @@ import pytest
 import zstandard
 from sqlalchemy import delete, select
 
+from ganger.cli.text.report import render_report
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER, encode_event_for_append
 from ganger.domain.state.state import State
@@ -28,9 +30,12 @@ from ganger.report.tracker import JobTracker
 from ganger.store import report_cache, tables
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
+from ganger.store.files.compression import open_archive
+from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from support.paths import DATA
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.jobs import Deployment, create_queue
 from support.stopped_jobs.script import KINDS
@@ -178,6 +183,54 @@ def test_a_rebuilt_cache_gives_true_figures_or_marked_lower_bounds(sqlite_store,
             - report.gpu_hours.allocated_before_start
         )
         assert missing_hours == 0 or (missing_hours > 0 and report.allocated_before_start_at_least)
+
+
+RECORDS_AND_CUTS = [
+    ("stories/recorded.jsonl.zst", (126, 250, 339)),
+    ("pruning/busy.jsonl.zst", (718, 1080, 1436, 2100)),
+    ("saved_clusters/day/reclaim.jsonl.zst", (2100, 3289)),
+]
+
+
+def jobs_by_name(cluster):
+    report = build_report(build_projection(cluster), by="job")
+    return {(job.namespace, job.kind, job.name, job.ended): job for job in report.groups}
+
+
+def assert_says_nothing_false(job, true):
+    assert job.at_least or job == true
+    assert job.stage == true.stage
+    assert job.started in (None, true.started)
+    assert job.has_started in (None, true.started is not None)
+    assert Counter(job.stops_by_cause) <= Counter(true.stops_by_cause)
+    for figure in ("wait_seconds.max", "wait_after_stops_hours", "preemptions", "not_started"):
+        assert attrgetter(figure)(job) <= attrgetter(figure)(true), figure
+
+
+@pytest.mark.parametrize(("record", "cuts"), RECORDS_AND_CUTS[: rounds(1, full=3)])
+def test_a_rebuilt_cache_of_a_real_record_has_the_same_jobs_and_nothing_false(sqlite_store, record, cuts):
+    with open_archive(DATA / record, "r") as log:
+        import_log(sqlite_store, "default", log)
+    cluster = open_cluster(sqlite_store)
+    whole = build_projection(cluster)
+    truth = jobs_by_name(cluster)
+    for cut in cuts:
+        since = prune(cluster, cut).base.at
+        pruned = jobs_by_name(cluster)
+        assert len(pruned) == sum(job.ended is None or job.ended > since for job in whole.jobs)
+        with sqlite_store.write_transaction() as connection:
+            connection.execute(delete(tables.report_checkpoints))
+        rebuilt = jobs_by_name(cluster)
+        assert rebuilt.keys() == pruned.keys()
+        for name, job in rebuilt.items():
+            assert_says_nothing_false(job, truth[name])
+        table = render_report(build_report(build_projection(cluster), by="job"), "job").plain
+        for job, line in zip(rebuilt.values(), table.splitlines()[1:], strict=False):
+            true = truth[job.namespace, job.kind, job.name, job.ended]
+            gpus, created, state = line.split()[3:6]
+            assert gpus.startswith("~") or job.gpus == true.gpus
+            assert created.startswith("~") or created == true.created
+            assert (state in ("waiting", "never")) == bool(job.not_started)
 
 
 class Killed(BaseException):

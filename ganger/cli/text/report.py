@@ -13,7 +13,13 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing_table, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import format_gpus
-from ganger.report.summary import format_hours, format_percent, mark_lower_bound, summary_sentences
+from ganger.report.summary import (
+    format_hours,
+    format_percent,
+    mark_lower_bound,
+    mark_wait_part,
+    summary_sentences,
+)
 from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key, report_columns
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
@@ -105,20 +111,25 @@ def _group_row(group: ReportGroup) -> Sequence[str]:
 def _job_row(job: ReportGroup) -> Sequence[str]:
     """Return a job's table cells. A job older than the report's period has `-` for waits and preemptions."""
     state = _job_state(job)
-    gpus = format_gpus(job.exact_gpus or job.gpus or 0)
-    waits = job.wait_seconds.max, *(hours * 3600 for hours in astuple(job.wait_hours))
+    about = "~" if job.at_least else ""
+    gpus = about + format_gpus(job.exact_gpus or job.gpus or 0)
+    created = f"{about}{job.created}"
     return (
-        *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, job.created, state)),
+        *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, created, state)),
         _cell_of_created_jobs(str(job.preemptions), job),
         format_hours(job.gpu_hours),
-        *(_cell_of_created_jobs(format_seconds(each), job) for each in waits),
+        _cell_of_created_jobs(format_seconds(job.wait_seconds.max), job),
+        *(mark_wait_part(format_seconds(hours * 3600), job) for hours in astuple(job.wait_hours)),
     )
 
 
 def _job_state(job: ReportGroup) -> str:
+    has_started = job.has_started if job.at_least else bool(job.started)  # older servers send only `started`
     if job.ended:
-        return "ended" if job.started or job.at_least else "never started"
-    return "started" if job.started or job.stage == "running" else "waiting"
+        return "never started" if has_started is False else "ended"
+    if has_started is None:
+        return "not running"
+    return "started" if has_started else "waiting"
 
 
 def report_csv(report: Report, by: GroupBy) -> str:
