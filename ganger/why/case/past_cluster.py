@@ -49,6 +49,7 @@ from ganger.why.explaining.explain import (
 from ganger.why.explaining.question import Binding, Evicted, build_object_ref
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_attempt_worth_replaying
+from ganger.why.trial.dry_run_scheduler import EventPrefetcher
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
 
@@ -94,7 +95,7 @@ def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttemp
     return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
 
 
-def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
+def _read_recorded_attempt(cluster: Cluster | EventPrefetcher, position: int) -> RecordedAttempt:
     """Read a scheduling attempt from the log. If it repeats an earlier one, use that one's findings."""
     attempt = require_attempt_payload(cluster.event(position))
     if attempt.same_as is None:
@@ -103,7 +104,7 @@ def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
     return RecordedAttempt(position, attempt, attempt.same_as, findings)
 
 
-def read_attempt_if_intact(cluster: Cluster, position: int) -> RecordedAttempt | None:
+def read_attempt_if_intact(cluster: Cluster | EventPrefetcher, position: int) -> RecordedAttempt | None:
     """Read an attempt; None if it is damaged, or was pruned for that reason."""
     with dropped_at_damage(), suppress(Expired):
         return _read_recorded_attempt(cluster, position)

@@ -22,6 +22,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import find_binding_blocker
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.store.errors import DamagedEvent
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.trial.editing import group_deleted_event, pod_deleted_event
 from ganger.why.trial.trial import Trial
@@ -345,9 +346,11 @@ class EventPrefetcher:
     def event(self, position: int) -> Event:
         if position not in self._events:
             first = bisect_left(self._positions_to_prefetch, position) // _READ_AHEAD_SIZE * _READ_AHEAD_SIZE
-            self._events |= self._cluster.events_at(
-                self._positions_to_prefetch[first : first + _READ_AHEAD_SIZE]
-            )
+            block = self._positions_to_prefetch[first : first + _READ_AHEAD_SIZE]
+            try:
+                self._events |= self._cluster.events_at(block)
+            except DamagedEvent as damage:  # it fails only the job that needs it
+                self._positions_to_prefetch.remove(damage.position)
         return self._events.get(position) or self._cluster.event(position)
 
     def manifest_at(self, position: int) -> Mapping[str, Any]:
