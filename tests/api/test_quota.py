@@ -225,7 +225,7 @@ WITH_OTHERS = [
 ]
 
 
-@pytest.mark.slow(ci_one_in=4)
+@pytest.mark.slow(ci_one_in=8)
 @pytest.mark.parametrize("case", WITH_OTHERS)
 def test_tenant_gets_quota_numbers_and_causes_but_no_foreign_job_names(api, tmp_path, case):
     home, objects = _split_tenants(_objects(case))

@@ -56,6 +56,7 @@ pytestmark = [
 ]
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("command", "pieces"),
     [
@@ -75,6 +76,7 @@ def test_zstd_bomb_log_is_rejected_within_bounded_memory(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(
     ("pack", "names", "text"),
     [
@@ -91,6 +93,7 @@ def test_compression_bomb_dump_is_rejected_by_size_or_expansion_ratio(tmp_path, 
     assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("command", "pieces", "text"),
     [

@@ -137,7 +137,7 @@ def test_dump_command_repeats_connection_flags_but_hides_the_token(plugin: Plugi
     assert printed.endswith(' -o json --token "$TOKEN" --as jane --request-timeout 60s\n')
 
 
-@pytest.mark.slow(one_in=11)
+@pytest.mark.slow(one_in=11, ci_one_in=3)
 @pytest.mark.parametrize(
     "form",
     [

@@ -89,7 +89,7 @@ def test_each_command_is_classified() -> None:
     assert names == QUESTIONS.keys() | SERVERS | WRITERS | WITHOUT_LOG
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("command", QUESTIONS)
 def test_an_exported_log_gives_the_answer_of_its_store(ganger: Ganger, command: str) -> None:
     *words, flag = f"{command} {QUESTIONS[command]}".split()

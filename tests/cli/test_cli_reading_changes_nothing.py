@@ -74,7 +74,7 @@ def contents(folder):
     return {each.name: each.read_bytes() for each in folder.iterdir()}
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("revision", ["0003", "0009"])
 @pytest.mark.parametrize("modes", [(0o644, 0o755), (0o444, 0o755), (0o444, 0o555)], ids=str)
 def test_old_or_read_only_sqlite_store_is_read_without_being_changed(revision, modes, ganger, folder):

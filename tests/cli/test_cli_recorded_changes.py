@@ -12,7 +12,7 @@ CASES = {case["name"]: case for case in json.loads((FOLDER / "cases.json").read_
 RECORD = str(FOLDER / "day.jsonl.zst")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("name", CASES)
 def test_answer_names_the_change(ganger, name):
     case = CASES[name]

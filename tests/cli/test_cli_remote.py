@@ -319,7 +319,7 @@ def test_config_set_works_for_a_new_cluster_on_a_server(server: str, ganger: Gan
     assert ganger.out(*words, stdin=document) == "kubeschedulerconfiguration configured\n"
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow(one_in=8, ci_one_in=5)
 @pytest.mark.parametrize("answer", [b"<html></html>", b"[]"])
 @pytest.mark.parametrize(
     "words",

@@ -39,6 +39,7 @@ def files_in(folder: Path) -> set[str]:
     return {each.name for each in folder.iterdir() if not each.name.startswith("ganger.db")}
 
 
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize("is_pruned", [False, True])
 @pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
 def test_export_from_a_server_equals_the_export_from_its_store(

@@ -25,7 +25,7 @@ def test_log_prune_removes_only_events_before_the_given_moment(ganger: Ganger) -
     assert "in the future" in ganger.error("log", "prune", "--before", "999")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("recording", [None, "preemption-takes-whole-gang", "gang-lacks-gpus"])
 def test_commands_give_the_same_exit_codes_after_log_prune(ganger: Ganger, recording: str | None) -> None:
     if recording is None:

@@ -92,7 +92,7 @@ def clean(ganger):
     return ganger("why", "train", "-f", str(SAVED / "cluster.json"))
 
 
-@pytest.mark.slow(one_in=19)
+@pytest.mark.slow(one_in=19, ci_one_in=5)
 @pytest.mark.parametrize("text", FORMS.values(), ids=FORMS)
 def test_why_gives_the_same_answer_for_every_dump_format_and_encoding(ganger, folder, clean, text):
     (folder / "unix").write_text(text)

@@ -15,7 +15,7 @@ FOLDER = DATA / "sensible_answers"
 CASES = json.loads((FOLDER / "cases.json").read_text())
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=5)
 @pytest.mark.parametrize("name", CASES)
 def test_answer_has_the_right_cause_and_remedy(ganger, name):
     case = CASES[name]

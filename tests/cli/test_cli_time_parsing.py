@@ -133,7 +133,7 @@ def assert_same_answers(ganger: Ganger, question: str, *source: str) -> None:
         assert result.err.count(" JST") == (":" in written)
 
 
-@pytest.mark.slow(one_in=13)
+@pytest.mark.slow(one_in=13, ci_one_in=5)
 @pytest.mark.parametrize("question", [*QUESTIONS, "replay --until"])
 @pytest.mark.parametrize("zone", ["Asia/Tokyo"], indirect=True)
 def test_times_count_from_the_end_of_a_file(ganger: Ganger, zone: None, question: str) -> None:

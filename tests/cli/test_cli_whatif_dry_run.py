@@ -183,6 +183,7 @@ def ask(ganger, plane, monkeypatch):
     assert all(method == "GET" or target.endswith("&dryRun=All") for method, target in sent)
 
 
+@pytest.mark.slow(ci_one_in=5)
 @needs_assets
 @pytest.mark.parametrize("given", ACCEPTED.values(), ids=ACCEPTED)
 def test_server_dry_run_accepts_the_manifests_that_kubectl_accepts(ask, plane, given):
@@ -199,6 +200,7 @@ def test_server_dry_run_accepts_the_manifests_that_kubectl_accepts(ask, plane, g
         assert kubectl_apply(plane[1], [given], "--dry-run=server").returncode == 0
 
 
+@pytest.mark.slow(ci_one_in=5)
 @needs_assets
 @pytest.mark.parametrize("given", REFUSED.values(), ids=REFUSED)
 def test_dry_run_rejection_has_the_same_message_as_kubectl(ask, plane, given):

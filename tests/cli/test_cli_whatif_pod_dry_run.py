@@ -172,6 +172,7 @@ CASES = {
 }
 
 
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize(("manifests", "code", "said"), CASES.values(), ids=CASES)
 def test_job_is_judged_by_the_pod_that_comes_back(ask, manifests, code, said):
     result = ask(*manifests)

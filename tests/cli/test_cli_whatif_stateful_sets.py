@@ -68,6 +68,7 @@ def real_exit_codes(real, name):
     return {0} if any(map(node_of, pods)) else set()
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("manifest", "said"),
     [

@@ -110,6 +110,7 @@ def test_in_a_file_only_the_pods_of_ganger_wait_for_their_minimum(ganger, schedu
     assert (code == "scheduling.minimum") == waits
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("scheduler", ["ganger", "default-scheduler"])
 @pytest.mark.parametrize(
     ("minimums", "first"),

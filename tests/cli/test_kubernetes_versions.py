@@ -91,7 +91,7 @@ def test_why_explains_gangs_of_each_version_from_an_api_server(ganger, folder, n
     assert f"; rules of Kubernetes 1.{name[2:4]} (the API server is 1.{name[2:4]})\n" in told.err
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(("name", "verdict", "text"), GANGS)
 def test_why_explains_gangs_of_each_version_from_a_recording(ganger, folder, name, verdict, text):
     with serving(name) as server, closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:

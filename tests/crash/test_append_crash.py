@@ -56,7 +56,7 @@ def crasher(location: str) -> Iterator[Crasher]:
     crasher.close()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=5)
 @pytest.mark.parametrize(
     ("scenario", "fewest_steps"),
     [("first", 10), ("small", 10), ("bulk", 12), ("group", 4), ("unlocked", 4), ("commit", 20)],

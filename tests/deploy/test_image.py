@@ -119,7 +119,7 @@ def _grant_for(path: str, query: dict[str, str]) -> tuple[str, str, str]:
     return "watch" if "watch" in query else "list", "" if group == "api" else group, resource
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
 def test_container_commands_record_a_cluster_and_serve_why_and_metrics(
     folder: Path, unprivileged: list[str], image: Path, tmp_path: Path

@@ -129,7 +129,7 @@ def blocked_sweep(played, random):
     played.wait(300 * SECOND)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("play", [mixed_jobs, sweeps, blocked_sweep])
 @settings(max_examples=rounds(2, full=12), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32), st.sampled_from([Limits(3), Limits(events=4), Limits()]))

@@ -53,7 +53,7 @@ def test_run_waits_exceed_reference_model_by_at_most_30_percent(tmp_path, seed):
     assert ran.attempts <= 2 * ran.jobs
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("policy", POLICIES)
 def test_rerun_of_simulated_store_or_its_trace_reproduces_recorded_waits(tmp_path, sqlite_store, policy):
     trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)

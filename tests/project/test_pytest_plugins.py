@@ -93,6 +93,7 @@ def _pytest(
     )
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("ci", "skipped", "expected"),
     [

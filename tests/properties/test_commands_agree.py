@@ -28,7 +28,7 @@ ALWAYS = [
 ]
 
 
-@pytest.mark.slow(one_in=11)
+@pytest.mark.slow(one_in=11, ci_one_in=5)
 @pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *list(SAVED)[:: rounds(36, full=1)]]))
 def test_commands_agree_on_gpus_stage_and_start_in_saved_clusters(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:

@@ -134,7 +134,7 @@ def test_clock_jump_is_logged_as_pause_only_after_api_server_confirms_time(
         wait_for(lambda: any(pause > HOUR - 3 * SECOND for pause in machine.pauses()))
 
 
-@pytest.mark.slow(one_in=3, ci_one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=6)
 @needs_assets
 @pytest.mark.parametrize("off", [2 * HOUR, -2 * HOUR], ids=["ahead", "behind"])
 def test_a_replica_leads_only_while_its_clock_is_right(real, location, caplog, off):

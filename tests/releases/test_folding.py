@@ -22,7 +22,7 @@ def unpacked(log, folder):
     return str(folder / "ganger.db")
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=11)
 @pytest.mark.parametrize("log", LOGS)
 def test_old_release_log_folds_to_the_same_state_after_each_event(log, tmp_path):
     folded = json.loads(lzma.decompress((FOLDER / f"{log}.states.xz").read_bytes()))

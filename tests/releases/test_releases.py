@@ -249,7 +249,7 @@ def test_deprecated_ganger_testing_package_warns_and_still_works():
 # What a release wrote
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=8)
 @each_release
 def test_commands_give_compatible_json_on_stores_of_earlier_releases(ganger, release):
     unpack(release)
@@ -276,7 +276,7 @@ def assert_logs_intact(ganger, release):
         assert ganger("--cluster", name, "log", "verify").code == 0
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=8)
 @each_release
 def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     unpack(release)
@@ -288,7 +288,7 @@ def test_a_read_only_server_does_not_upgrade_a_store(ganger, release):
     assert Path("ganger.db").read_bytes() == before
 
 
-@pytest.mark.slow(one_in=7)
+@pytest.mark.slow(one_in=7, ci_one_in=8)
 @each_release
 def test_old_store_has_same_report_data_before_and_after_db_upgrade(ganger, release):
     def projections():
@@ -314,7 +314,7 @@ def test_read_only_store_raises_if_schema_is_upgraded_while_open(ganger):
             check_readable(store)
 
 
-@pytest.mark.slow(one_in=7)
+@pytest.mark.slow(one_in=7, ci_one_in=8)
 @each_release
 def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release):
     unpack(release)
@@ -332,7 +332,7 @@ def test_old_store_verifies_upgrades_and_accepts_new_scheduling(ganger, release)
     assert replayed["attempts"] > clusters(release)["default"]["attempts"]
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=5)
 @each_release
 @pytest.mark.parametrize("name", ["export", "window", "redacted"])
 def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, name):
@@ -343,7 +343,7 @@ def test_log_exported_by_earlier_release_imports_and_verifies(ganger, release, n
     assert ganger("log", "verify").code == 0
 
 
-@pytest.mark.slow(one_in=3)
+@pytest.mark.slow(one_in=3, ci_one_in=3)
 @pytest.mark.parametrize("release", [each for each in RELEASES if each != "dd2e532"])
 def test_backup_of_earlier_release_restores_and_verifies(ganger, release):
     assert ganger("db", "restore", str(FOLDER / release / "backup.zst")).code == 0
@@ -405,7 +405,7 @@ def test_why_has_details_where_earlier_rules_decided_the_same(ganger, cluster):
     assert "notRepeated" not in told
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=8)
 @each_release
 def test_every_cluster_of_an_old_store_can_be_exported_redacted(ganger, release):
     unpack(release)

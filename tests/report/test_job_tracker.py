@@ -200,7 +200,7 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
     )
 
 
-@pytest.mark.slow(one_in=4)
+@pytest.mark.slow(one_in=4, ci_one_in=4)
 @pytest.mark.parametrize("path", sorted(DATA.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
 def test_tracked_gpus_in_use_match_state_after_each_event_of_release_stores(tmp_path: Path, path: Path):
     (tmp_path / "log.db").write_bytes(lzma.decompress(path.read_bytes()))

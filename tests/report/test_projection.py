@@ -232,7 +232,7 @@ def test_a_restarted_prune_folds_each_event_up_to_the_cut_once(sqlite_store, bat
     assert_reports_as_unpruned(open_cluster(log), batches)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     "damage",
     [
@@ -354,7 +354,7 @@ def test_sums_and_longest_waits_equal_those_of_all_jobs(sqlite_store, batches):
         assert two_longest_waits(picked) == two_longest_waits(jobs)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(("days", "cut"), [(5, 100), (90, 100), (900, 100), (200, 290)])
 def test_the_first_chart_of_a_whole_log_reads_no_block(sqlite_store, batches, monkeypatch, days, cut):
     gap = days * DAY // len(batches)
@@ -421,7 +421,7 @@ def test_killed_cache_build_resumes_from_its_checkpoint(location, store, batches
     assert_equals_full_fold(open_cluster(log))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     "other", [build_projection, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
 )

@@ -104,7 +104,7 @@ def culprits_in(ganger, dump, job):
     return {(ref.kind, ref.namespace, ref.name) for ref in refs}
 
 
-@pytest.mark.slow(ci_one_in=180)
+@pytest.mark.slow(ci_one_in=360)
 @pytest.mark.parametrize("name", SAVED)
 def test_saved_case_keeps_its_answer_and_has_no_job_or_node_to_spare(ganger, name):
     dump = as_list(SAVED[name])

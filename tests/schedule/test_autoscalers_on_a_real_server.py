@@ -50,6 +50,7 @@ def wait_for_reasons(cluster, **reasons):
     return cluster.wait_for(has_reasons, f"the reasons are {reasons}")
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("policy", ["gpu", "kube-scheduler"])
 def test_pods_are_unschedulable_only_if_new_nodes_can_start_their_gang(tmp_path, policy):
     term = {"topologyKey": ZONE, "labelSelector": {"matchLabels": gang_labels("near", 2)}}

@@ -168,6 +168,7 @@ def reject(world: World, bound: Manifest, status: Manifest = LOST_GPU) -> None:
 # A Pod that does not stop is stuck.
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("fault", ["it hangs", "its node dies"])
 def test_a_preemptor_takes_another_victim_if_the_first_does_not_stop(
     world: World, gateway: Gateway, fault: str

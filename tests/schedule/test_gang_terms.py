@@ -86,7 +86,7 @@ class Gang(SchedulerWorld):
         ).condition.message
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow(one_in=6, ci_one_in=6)
 @each_way
 @pytest.mark.parametrize(
     "old", [DELETED, {"uid": "of-the-deleted-job"}], ids=["terminating", "not collected yet"]

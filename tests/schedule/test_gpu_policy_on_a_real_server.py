@@ -195,6 +195,7 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(world: World) -> No
     assert world.told(waiting[0], "NodesHeld").startswith("Reserving 3 nodes for this job")
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("succeeded", [0, 1], ids=["of all", "after one has succeeded"])
 def test_the_successor_of_a_failed_member_gets_its_node(world: World, succeeded: int) -> None:
     world.nodes(4)

@@ -143,6 +143,7 @@ def test_replica_retries_becoming_leader_after_cluster_was_unreachable(world, sq
             wait_for_readiness(metrics_client(replica), 200, True)
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(("given", "lasts_s"), [(3600, 3600), (-1, 15), ("long", 15)])
 def test_replica_waits_lease_duration_seconds_before_taking_foreign_lease(world, sqlite_path, given, lasts_s):
     spec = {"holderIdentity": "other", "leaseDurationSeconds": given}

@@ -65,7 +65,7 @@ WRITTEN = [name for name in FILES if name not in RANDOM]
 AGREEING = [name for name in RANDOM if name not in (*TIES, TORN)]
 
 
-@pytest.mark.slow(one_in=38)
+@pytest.mark.slow(one_in=38, ci_one_in=2)
 @pytest.mark.parametrize("name", [*WRITTEN, *AGREEING[:: rounds(6, full=1)]])
 def test_ganger_decides_as_kube_scheduler_did(
     store: Store, tmp_path_factory: pytest.TempPathFactory, name: str

@@ -27,7 +27,7 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Store]:
     store.close()
 
 
-@pytest.mark.slow(one_in=5)
+@pytest.mark.slow(one_in=5, ci_one_in=5)
 @pytest.mark.parametrize("path", FILES, ids=_path)
 def test_each_scenario_file_runs_without_failed_expectations(store: Store, path: Path) -> None:
     report = run_scenario(store, read_scenario(path), _path(path))

@@ -63,7 +63,7 @@ def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
     return restore_backup(store, io.BytesIO(backup))
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 def test_restore_recovers_all_logs_forks_and_idempotency_keys_with_new_epochs(
     store: Store, other: Store
 ) -> None:

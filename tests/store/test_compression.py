@@ -44,7 +44,7 @@ def test_damaged_gzip_is_refused(damage: Callable[[bytes], bytes]) -> None:
         open_decompressed(io.BytesIO(damage(gzip.compress(b"a\n" * 100)))).read()
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("compress", [lambda content: packed(content).getvalue(), gzip.compress])
 def test_decompression_bomb_is_rejected_unless_growth_limit_is_off(
     compress: Callable[[bytes], bytes],

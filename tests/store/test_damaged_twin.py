@@ -116,7 +116,7 @@ def positions_with_present_facts(twin, until):
 
 
 @pytest.mark.slow
-@settings(max_examples=rounds(3, ci=10, full=400), suppress_health_check=list(HealthCheck), deadline=None)
+@settings(max_examples=rounds(4, full=400), suppress_health_check=list(HealthCheck), deadline=None)
 @given(before=STEPS, how=st.sampled_from(sorted(DAMAGE)), which=NUMBERS, after=STEPS)
 @example(before=[], how="quantity", which=0, after=[("lose_snapshots", 0), ("restart", 0), ("gang", 2)])
 @example(before=[], how="torn", which=4, after=[("verify", 0), ("gang", 0), ("prune", 0), ("restart", 0)])

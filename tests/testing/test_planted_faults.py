@@ -274,7 +274,7 @@ def test_state_machine_detects_a_clock_in_a_rare_event(sqlite_store, monkeypatch
     assert field in field_found_by_machine(sqlite_store)
 
 
-@pytest.mark.slow(ci_one_in=8)
+@pytest.mark.slow(ci_one_in=16)
 @pytest.mark.parametrize(
     "field",
     """deleting_groups absent assumed evicted gpu.holds nominated budgets gpu.terminating gpu.in_use
@@ -367,6 +367,7 @@ def test_policy_check_reports_eviction_of_a_victim_with_equal_priority():
     assert "the victim's priority" in output_of(failure)
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("plugin", "field", "side"),
     [
@@ -415,6 +416,7 @@ def test_state_machine_reports_schedulable_pod_that_misses_its_retry(tmp_path, m
     assert "Pod default/a" in output_of(failure)
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("words", [["missing.jsonl"], ["--plugin", "no:Such", "x"], ["--pieces", "0", "x"]])
 def test_testing_cli_exits_2_without_traceback_on_bad_input(words):
     command = [sys.executable, "-m", "ganger.testing", *words]

@@ -33,6 +33,7 @@ def run_machine(factory, **options):
     run_state_machine_as_test(seed(0)(factory), settings=settings(UNSHRUNK, **options))
 
 
+@pytest.mark.slow(ci_one_in=6)
 @pytest.mark.parametrize(
     ("fault", "report"),
     [

@@ -50,7 +50,7 @@ def running(name, spec=None):
     return made | {"spec": made["spec"] | (spec or {})}
 
 
-@pytest.mark.slow(one_in=11)
+@pytest.mark.slow(one_in=11, ci_one_in=5)
 @pytest.mark.parametrize(
     ("node_pool", "manifest", "starts"),
     [

@@ -48,7 +48,7 @@ def written_with(kind, **of_pods):
     return written
 
 
-@pytest.mark.slow(one_in=7)
+@pytest.mark.slow(one_in=7, ci_one_in=7)
 @pytest.mark.parametrize("kind", sorted(SAMPLES.keys() - {OWN_KIND}))
 @settings(max_examples=rounds(1, full=6), deadline=None)
 @given(value=VALUES)

@@ -106,7 +106,7 @@ def test_first_remedy_in_a_full_cluster_is_untested_and_the_job_then_waits():
     assert not answered.would_help[0].proved
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow(one_in=6, ci_one_in=6)
 @pytest.mark.parametrize(("busy", "best"), [("x", "y"), ("y", "x"), ("xy", "x")])
 @pytest.mark.parametrize("small_racks", [0, 70])
 @pytest.mark.parametrize("kind", ["labelNodes", "uncordon"])

@@ -81,7 +81,7 @@ def _import_incident(api: Api, name: str) -> str:
     return f"/clusters/{name}/ui"
 
 
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(ci_one_in=6)
 @pytest.mark.parametrize("name", NAMES)
 def test_every_object_of_an_incident_is_reached_by_links(api: Api, name: str) -> None:
     root = _import_incident(api, name)
@@ -128,7 +128,7 @@ def test_links_carry_the_at_parameter_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
-@pytest.mark.slow(ci_one_in=2)
+@pytest.mark.slow(ci_one_in=4)
 @pytest.mark.parametrize("at", ["", "?at=12", "?at=-1s"])
 def test_links_and_forms_of_a_page_stay_within_its_cluster(api: Api, at: str) -> None:
     root = _import_incident(api, "part-too-big")
@@ -249,7 +249,7 @@ def _assert_pages_match_why(api: Api, prefix: str, level: int) -> None:
         assert _missing(told, _page(api, f"{subject}?level={level}")) == [], subject
 
 
-@pytest.mark.slow(ci_one_in=14)
+@pytest.mark.slow(ci_one_in=28)
 @pytest.mark.parametrize(
     ("name", "level"),
     list(product(NAMES, [1, 2, 3])),

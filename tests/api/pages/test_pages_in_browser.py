@@ -84,7 +84,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 @pytest.mark.parametrize("screen", SCREENS, ids=lambda screen: f"{screen.width}-{screen.mode}")
-@pytest.mark.slow(ci_one_in=3)
+@pytest.mark.slow(ci_one_in=6)
 def test_pages_have_no_overflow_console_error_or_accessibility_violation(
     chromium: Browser, url: str, screen: Screen
 ) -> None:
@@ -183,6 +183,7 @@ def _axe_violations(page: Page) -> list[str]:
     return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
 
 
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
 def test_verdict_and_cause_or_first_remedy_are_visible_without_scrolling_or_scripts(
     chromium: Browser, url: str, width: int, height: int

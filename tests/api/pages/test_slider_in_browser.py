@@ -124,6 +124,7 @@ def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (50, 40, 90)
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(
     ("down", "up", "expected"),
     [

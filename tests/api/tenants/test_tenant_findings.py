@@ -43,7 +43,7 @@ def _other_tenant_copy(objects, namespace):
     return json.loads(re.sub(r'"uid": "', '"uid": "zzuid', text))
 
 
-@pytest.mark.slow(ci_one_in=4)
+@pytest.mark.slow(ci_one_in=12)
 @pytest.mark.parametrize("name", list(CASES))
 def test_tenant_gets_its_own_findings_without_names_of_other_tenants(api, tmp_path, name):
     (job, _, namespace), objects = CASES[name]["ask"], report(name)

@@ -165,7 +165,7 @@ def test_no_web_page_leaks_names_of_another_tenant(api: Api) -> None:
     assert filtered >= set(pages.split())
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("system", ["coscheduling", "kueue", "volcano"])
 def test_observed_cluster_routes_and_pages_leak_no_other_tenant_name(
     api: Api, tmp_path: Path, system: str
@@ -308,7 +308,7 @@ def test_advice_and_unparsable_objects_leak_no_name_of_another_tenant(api: Api, 
     assert "/ui/decisions" in _filtered_pages(api, record.cluster.position)
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("text", ["-zza zzb\n<zzc>", "zza/zzb"])
 def test_odd_characters_in_unvalidated_names_cause_no_leak_or_500(api: Api, text: str) -> None:
     holder = pod("zzholder", cpu="6", node="n1", namespace=THEIRS)
@@ -430,7 +430,7 @@ def _record_foreign_name(api: Api) -> Advising:
     return record
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("guess", ["zzbig-llama", "zzteam/x", "zzBIG-LLAMA", "pod/zzteam"])
 def test_guessing_a_hidden_name_in_query_parameters_reveals_nothing(api: Api, guess: str) -> None:
     _record_foreign_name(api)

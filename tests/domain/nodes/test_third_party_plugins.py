@@ -354,7 +354,7 @@ def test_get_and_why_read_a_log_without_its_plugin_installed(project: Project) -
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("line", ["replay", "why podgroup/job --level 2", "run"])
 def test_run_replay_and_detailed_why_fail_if_the_plugin_is_missing(project: Project, line: str) -> None:
     assert project.ganger(line, installed=False, code=2).stderr.endswith(f"{MISSING}\n")

@@ -333,7 +333,7 @@ def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_no
     assert seconds_between(cluster.times_of(ev.PodEvicted)) == [30 + 60, 30 + 120, 30 + 240, 30 + 480]
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=2)
 @pytest.mark.parametrize("size", [1, 2])
 def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, size):
     cluster = cluster_of(6)
@@ -350,7 +350,7 @@ def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, siz
     assert len(cluster.nodes_of(urgent)) == size
 
 
-@pytest.mark.slow(one_in=6)
+@pytest.mark.slow(one_in=6, ci_one_in=6)
 @pytest.mark.parametrize("seconds", [10, 25, 40, 55, 70, 600])
 def test_temporary_binding_denial_on_all_nodes_causes_no_extra_eviction(cluster_of, seconds):
     cluster = cluster_of(6)

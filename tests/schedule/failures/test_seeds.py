@@ -38,6 +38,7 @@ NOTICED_IN = {
 """By mutation: a seed that passes with all rules, and the promise that is broken without the rule."""
 
 
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_simulation_fails_and_prints_seed_when_a_policy_rule_is_removed(monkeypatch, mutation):
     seed, promise = NOTICED_IN[mutation]

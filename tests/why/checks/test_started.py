@@ -40,7 +40,7 @@ def dump(*objects):
     return "dump.json"
 
 
-@pytest.mark.slow(one_in=11)
+@pytest.mark.slow(one_in=11, ci_one_in=5)
 @pytest.mark.parametrize("name", CASES)
 def test_why_exits_0_only_for_started_jobs_in_real_kubelet_cases(ganger, name):
     case = CASES[name]

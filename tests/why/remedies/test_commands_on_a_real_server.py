@@ -90,7 +90,7 @@ def test_with_commands_lists_exactly_the_reports_with_remedy_commands(name, repo
     assert bool(report(name)[2]) == (name in WITH_COMMANDS + WITH_COMMANDS_FOR_KUEUE)
 
 
-@pytest.mark.slow(one_in=8)
+@pytest.mark.slow(one_in=8, ci_one_in=5)
 @needs_assets
 @pytest.mark.parametrize("name", WITH_COMMANDS)
 def test_running_commands_of_tested_remedy_gets_job_bound(name, report, plane):

@@ -153,7 +153,7 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
 }
 
 
-@pytest.mark.slow(one_in=10)
+@pytest.mark.slow(one_in=10, ci_one_in=5)
 @pytest.mark.parametrize(("running", "job", "beginnings"), CASES.values(), ids=CASES)
 def test_expected_device_and_volume_remedies_are_offered_and_start_gang(
     store: Store, running: list[Manifest], job: list[Manifest], beginnings: list[str]

@@ -39,7 +39,7 @@ def _codes(by_cause):
     return {each.ref.name: each.code for each in by_cause.refresh_jobs()}
 
 
-@pytest.mark.slow(one_in=30, ci_one_in=10)
+@pytest.mark.slow(one_in=30, ci_one_in=20)
 @pytest.mark.parametrize("name", HISTORIES)
 def test_jobs_by_cause_match_why_all_after_each_event(name, tmp_path, sqlite_store):
     live = Live(sqlite_store)

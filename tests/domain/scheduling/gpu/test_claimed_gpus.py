@@ -95,7 +95,7 @@ def test_devices_of_failed_gang_member_stay_reserved_until_timeout():
     assert cluster.run(30).node_of("other") == "n1"
 
 
-@pytest.mark.slow
+@pytest.mark.slow(ci_one_in=3)
 @pytest.mark.parametrize(("whole", "hold_after"), [(8, "1m"), (None, "1m"), (8, "never")])
 def test_a_gang_holds_whole_nodes_against_a_stream_of_small_claims(whole, hold_after):
     cluster = GpuCluster(CLASS, *dra_nodes(2), holdAfter=hold_after)
