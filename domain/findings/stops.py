@@ -34,6 +34,38 @@ OWN_FAILURES: Final = (*FAILURES, StopCause.RESTARTED_BY_OPERATOR)
 """The causes that do not come from outside the job."""
 
 
+class StopDetail(enum.StrEnum):
+    """The values of `detail` that ganger defines. `describing/stop_words.py` has their words."""
+
+    TAINT = "taint"
+    """An eviction for a NoExecute taint. Only the node shows which taint it was."""
+    DEVICE_TAINT = "deviceTaint"
+    RELEASED = "released"
+    """A scheduler ended a gang that stayed below its minimum."""
+    RECLAIM = "reclaim"
+    """Another queue took back the quota that the job had borrowed."""
+    SHUFFLE = "shuffle"
+    """Volcano evicted a Pod for no other job, as when it balances the nodes."""
+    SHUTDOWN = "shutdown"
+    REBOOT = "reboot"
+    CRITICAL_POD = "criticalPod"
+    POD_DEADLINE = "podDeadline"
+    EMPTY_DIR_LIMIT = "emptyDirLimit"
+    CONTAINER_STORAGE_LIMIT = "containerStorageLimit"
+    POD_STORAGE_LIMIT = "podStorageLimit"
+    ALL_CONTAINERS_RESTARTED = "allContainersRestarted"
+    """An exit matched a rule RestartAllContainers. The status no longer shows whose exit it was."""
+
+
+POD_LIMITS: Final = (
+    StopDetail.POD_DEADLINE,
+    StopDetail.EMPTY_DIR_LIMIT,
+    StopDetail.CONTAINER_STORAGE_LIMIT,
+    StopDetail.POD_STORAGE_LIMIT,
+)
+"""The limits in a Pod's own spec for which any kubelet evicts that Pod."""
+
+
 class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What one condition, Event, status or counter says about a stop. A stop can have several signs."""
 
@@ -45,7 +77,10 @@ class StopSign(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     preemptor: tuple[str, ...] = ()
     """The subjects or uids by which the sign names what got the room."""
     detail: str = ""
-    """What tells stops of one cause apart, such as `ephemeral-storage`, `startup` or `OOMKilled`."""
+    """What tells stops of one cause apart: a `StopDetail`, or a program's own code such as `OOMKilled`."""
+    detail_names: tuple[str, ...] = ()
+    """What the detail is about: the keys of taints, or the volume or container that exceeded its limit."""
+    exit_code: int = 0
     container: str = ""
     node: str = ""
     """The Pod's node, if the sign names it."""
@@ -72,6 +107,8 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     preemptor: str | None = None
     """The subject of the job that got the room."""
     detail: str = ""
+    detail_names: tuple[str, ...] = ()
+    exit_code: int = 0
     container: str = ""
     pod: str = ""
     """The name of the first Pod that ended."""

@@ -41,7 +41,7 @@ MESSAGE_WORDS: Final = frozenset(
     resolve resource resourceclaim resources resources.requests response restart restarting restricted resumed
     retries revision room root rpc rules run runnable running runs runtime runtimeclass s same sandbox
     satisfied satisfy scale scale-down scale-up scaled schedule scheduled scheduler scheduling secret secrets
-    security see selector service serviceaccount set setup should shutdown sibling signal
+    security see selector service serviceaccount set setup should shuffle shutdown sibling signal
     sigs.k8s.io/descheduler simulated since single size so some spec spec.containers specified specify spread
     start started starting startup status stays still stopped storage string submit succeeded successful
     successfully such supported suspend suspended t taint taints task tasks tcp tell template terminated

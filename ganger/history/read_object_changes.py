@@ -226,10 +226,18 @@ def _job_by_uid_in_state(state: State, uid: str) -> Ref | None:
     return next((job_of_workload(each) for each in workloads if each.uid == uid), None)
 
 
-RUNS_AGAIN: Final = "runs again"
 _NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
 _FIELDS_OF_STEPS: Final = ("suspend", "replicas", "parallelism")
 """The fields whose change a step such as `suspended` or `wants 4 Pods` already tells."""
+
+
+class PodProblem(enum.Enum):
+    """What a stored status says about a Pod, or about one of its containers."""
+
+    FAILED = enum.auto()
+    FAILED_WITH_REASON = enum.auto()
+    CONTAINER_BLOCKS = enum.auto()
+    CONTAINER_RESTARTED = enum.auto()
 
 
 class ObservedChange(NamedTuple):
@@ -245,6 +253,7 @@ class ObservedChange(NamedTuple):
     turn: LifecycleChange | None = None
     preemptors: tuple[Ref, ...] = ()
     is_noise: bool = False
+    pod_problems: frozenset[PodProblem] = frozenset()
 
 
 class ObservedChangeDescriber:
@@ -292,9 +301,13 @@ class ObservedChangeDescriber:
             may_block = about.get("uid") not in self._deleted_uids and "isNote" not in manifest
             return ObservedChange(text, may_block, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
-            words = "; ".join(_describe_pod_problems(manifest["status"]))
+            described = list(_describe_pod_problems(manifest["status"]))
+            problems = frozenset(problem for problem, _ in described)
+            words = "; ".join(text for _, text in described)
             of = self._suffix_naming_other_object(Ref("Pod", ref.namespace, ref.name))
-            return ObservedChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
+            return ObservedChange(
+                f"kubelet says{of}: {words}", True, (POD_STATUS.name, words), pod_problems=problems
+            )
         if payload.kind == KUEUE_WORKLOAD.name and (
             steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
@@ -381,20 +394,23 @@ def _describe_job_end(how: str, said: Quoted) -> str:
     return ": ".join(filter(None, (how, said.reason, said.message)))
 
 
-def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[str]:
+def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[tuple[PodProblem, str]]:
     if status.get("phase") == "Failed":
-        yield ": ".join(filter(None, ("Failed", status.get("reason"), status.get("message"))))
+        reasons = [status[field] for field in ("reason", "message") if status.get(field)]
+        problem = PodProblem.FAILED_WITH_REASON if reasons else PodProblem.FAILED
+        yield problem, ": ".join(("Failed", *reasons))
     for field, what in (("initContainerStatuses", "init container"), ("containerStatuses", "container")):
         for container in status.get(field) or ():
             state, name = container.get("state") or {}, f"{what} {container.get('name')}"
             waiting, code = state.get("waiting") or {}, (state.get("terminated") or {}).get("exitCode")
             if waiting.get("reason") not in _NORMAL_WAIT_REASONS:
-                yield ": ".join(filter(None, (f"{name} waits", waiting["reason"], waiting.get("message"))))
+                parts = (f"{name} waits", waiting["reason"], waiting.get("message"))
+                yield PodProblem.CONTAINER_BLOCKS, ": ".join(filter(None, parts))
             elif code:
-                yield f"{name} ended with exit code {code}"
+                yield PodProblem.CONTAINER_BLOCKS, f"{name} ended with exit code {code}"
             elif "running" in state and what != "container" and status.get("phase") == "Pending":
-                yield f"{name} runs"
+                yield PodProblem.CONTAINER_BLOCKS, f"{name} runs"
             elif HOOK in container:
-                yield f"{name} waits, and has a postStart hook"
+                yield PodProblem.CONTAINER_BLOCKS, f"{name} waits, and has a postStart hook"
             elif "running" in state and container.get("restartCount"):
-                yield f"{name} {RUNS_AGAIN}"
+                yield PodProblem.CONTAINER_RESTARTED, f"{name} runs again"

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause, StopSign
+from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause, StopDetail, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
 from ganger.domain.kube.times import SECOND
@@ -31,7 +31,6 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.stops.merging import PodRun, merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.domain.workloads.stops.pod_runs import PodRuns
@@ -302,7 +301,11 @@ class _StopReader:
         position_at = cache(log.position_at)
         questions: list[tuple[int, PodRun]] = []
         for run in runs:
-            signs = (sign for sign in run.signs if sign.cause is StopCause.EVICTED or sign.detail == TAINTED)
+            signs = (
+                sign
+                for sign in run.signs
+                if sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT
+            )
             eviction = next(signs, None)
             if eviction and run.node:
                 # Nodes have their own watch, and a list may have them after the Pods.

@@ -3,14 +3,13 @@
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.domain.findings.stops import StopCause, StopSign
+from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.taints import deliberate_eviction_keys
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.stops.signs import SubjectSign, signs_in, signs_in_object
 from ganger.report.job_index import JobIndex
 from ganger.report.tracked_job import TrackedJob
@@ -56,7 +55,9 @@ class TrackedSigns:
         )
         if is_first_eviction and run.node in self._state.node_records:
             run.was_cordoned = self._state.nodes.facts(run.node).unschedulable
-        is_first_taint = sign.detail == TAINTED and all(each.detail != TAINTED for each in run.signs)
+        is_first_taint = sign.detail == StopDetail.TAINT and all(
+            each.detail != StopDetail.TAINT for each in run.signs
+        )
         if is_first_taint and run.node in self._state.node_records:
             run.evicting_taints = deliberate_eviction_keys(self._state.nodes.facts(run.node).taints)
         run.add_sign(sign)

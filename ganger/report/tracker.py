@@ -42,7 +42,7 @@ from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.report.tracked_signs import TYPES_WITH_SIGNS, TrackedSigns
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 9
+FORMAT: Final = 10
 """The version of the rows and of the result of `serialize_checkpoint`.
 
 Raise it when the same log gives others.

@@ -14,22 +14,24 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.stops import StopCause, StopSign
+from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
 from ganger.domain.kube.messages import NODE_SHUTDOWN_MESSAGE, PREEMPTED, gang_released_text
 from ganger.domain.workloads.reporters.kai import EVICT
-from ganger.domain.workloads.reporters.kubelet import KILLING, KUBELET, OOM_KILLED, parse_probe_kill
+from ganger.domain.workloads.reporters.kubelet import (
+    DEADLINE_EXCEEDED,
+    KILLING,
+    KUBELET,
+    OOM_KILLED,
+    parse_probe_kill,
+)
 
 KUEUE: Final = "kueue"
-TAINTED: Final = "NoExecute taint"
-"""The detail of an eviction for a taint. Only the node shows which taint it was."""
-RELEASED: Final = "released"
-"""The detail of a stop in which a scheduler ended a gang that stayed below its minimum."""
 
 _MANAGER: Final = "kube-controller-manager"
 _CONDITION_CAUSES: Final = {
-    "DeletionByDeviceTaintManager": (StopCause.EVICTED, _MANAGER, "device taint"),
+    "DeletionByDeviceTaintManager": (StopCause.EVICTED, _MANAGER, StopDetail.DEVICE_TAINT),
     "DeletionByPodGC": (StopCause.NODE_LOST, _MANAGER, ""),
-    "DeletionByTaintManager": (StopCause.NODE_LOST, _MANAGER, TAINTED),
+    "DeletionByTaintManager": (StopCause.NODE_LOST, _MANAGER, StopDetail.TAINT),
     "EvictionByEvictionAPI": (StopCause.EVICTED, "", ""),
 }
 """The cause, the program and the detail, by the reason of a DisruptionTarget."""
@@ -37,7 +39,12 @@ _CONDITION_CAUSES: Final = {
 _PREEMPTOR_UID: Final = re.compile(r"Preempted by \w+ (\S+) on node ")
 _PREEMPTED_NODE: Final = re.compile(r"Preempted by pod \S+ on node (\S+)")
 _LOW_RESOURCE: Final = re.compile(r"The node was low on resource: ([\w-]+)")
-_STORAGE_LIMIT: Final = re.compile(r"local ephemeral storage limit|ephemeral local storage|Usage of EmptyDir")
+_KUBELET_EVICTIONS: Final = {
+    StopDetail.EMPTY_DIR_LIMIT: re.compile(r'Usage of EmptyDir volume "([^"\s]+)"'),
+    StopDetail.CONTAINER_STORAGE_LIMIT: re.compile(r"Container (\S+) exceeded its local ephemeral storage"),
+    StopDetail.POD_STORAGE_LIMIT: re.compile(r"ephemeral local storage"),
+    StopDetail.CRITICAL_POD: re.compile(r"critical pod"),
+}
 _DESCHEDULED: Final = re.compile(r"pod evict\w+ from (\S+) node by sigs\.k8s\.io/descheduler")
 _KUEUE_UIDS: Final = re.compile(r"UID: ([^\s,)]+)")
 _KAI_VICTIM: Final = re.compile(r"Pod [^/\s]+/(\S+) was preempted")
@@ -62,7 +69,7 @@ def parse_disruption_target(said: Quoted) -> StopSign:
         if colon and " " not in scheduler:
             said = replace(said, by=scheduler)
         if said.message == gang_released_text(scheduler):
-            return _sign(said, StopCause.EVICTED, RELEASED)
+            return _sign(said, StopCause.EVICTED, StopDetail.RELEASED)
         return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER)
     if said.reason == "TerminationByKubelet":
         return _parse_end_by_kubelet(said)
@@ -73,7 +80,7 @@ def parse_disruption_target(said: Quoted) -> StopSign:
 
 def parse_pod_reason(said: Quoted) -> StopSign | None:
     """Parse the `reason` and `message` in the status of a failed Pod; None if they show no disruption."""
-    if said.reason in ("Evicted", "Preempting", "Terminated"):
+    if said.reason in ("Evicted", "Preempting", "Terminated", DEADLINE_EXCEEDED):
         return _parse_end_by_kubelet(said)
     return _sign(replace(said, by=_MANAGER), StopCause.NODE_LOST) if said.reason == "NodeLost" else None
 
@@ -81,22 +88,24 @@ def parse_pod_reason(said: Quoted) -> StopSign | None:
 def _parse_end_by_kubelet(said: Quoted) -> StopSign:
     said = replace(said, by=KUBELET)
     if said.message == NODE_SHUTDOWN_MESSAGE:
-        return _sign(said, StopCause.NODE_LOST, "shutdown")
-    detail = ""
+        return _sign(said, StopCause.NODE_LOST, StopDetail.SHUTDOWN)
+    sign = _sign(said, StopCause.EVICTED_BY_KUBELET)
+    if said.reason == DEADLINE_EXCEEDED:
+        return replace(sign, detail=StopDetail.POD_DEADLINE)
     if low := _LOW_RESOURCE.match(said.message):
-        detail = low[1]
-    elif _STORAGE_LIMIT.search(said.message):
-        detail = "storage limit"
-    elif "critical pod" in said.message:
-        detail = "critical Pod"
-    return _sign(said, StopCause.EVICTED_BY_KUBELET, detail)
+        return replace(sign, detail=low[1])
+    for detail, words in _KUBELET_EVICTIONS.items():
+        if found := words.search(said.message):
+            return replace(sign, detail=detail, detail_names=found.groups())
+    return sign
 
 
 def parse_kueue_eviction(reason: str, said: Quoted) -> StopSign | None:
     """Parse an eviction, by the `reason` of its condition Evicted; None if a user deactivated the job."""
     if reason == "Preempted":
         uids = tuple(uid for uid in _KUEUE_UIDS.findall(said.message) if uid != "UNKNOWN")
-        return replace(_sign(said, StopCause.PREEMPTED_BY_QUEUE), by=KUEUE, preemptor=uids)
+        detail = StopDetail.RECLAIM if "within the cohort" in said.message else ""
+        return replace(_sign(said, StopCause.PREEMPTED_BY_QUEUE, detail), by=KUEUE, preemptor=uids)
     if reason == "Deactivated":
         return None
     return replace(_sign(said, StopCause.EVICTED_BY_QUEUE, reason.removeprefix("DeactivatedDueTo")), by=KUEUE)
@@ -140,7 +149,7 @@ def _parse_pod_event(said: Quoted) -> StopSign | None:
             return _sign(said, StopCause.SCALED_DOWN, message.partition(": ")[2])
         case "Evicted" if message.startswith("The node had condition"):
             return None  # the kubelet has rejected a new Pod
-        case "Evicted" | "Preempting" if said.by in ("", KUBELET):
+        case "Evicted" | "Preempting" | "DeadlineExceeded" if said.by in ("", KUBELET):
             return _parse_end_by_kubelet(said)
         case "Evicted":
             return _sign(said, StopCause.EVICTED)
@@ -167,8 +176,10 @@ def _parse_gang_eviction(said: Quoted) -> StopSign:
     if victim := _KAI_VICTIM.match(said.message):
         return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER, named_pod=victim[1])
     action = said.message.removeprefix("Pod is evicted, because of ")
-    if action.endswith(("preempt", "reclaim")):
-        return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER, "reclaim" if action.endswith("reclaim") else "")
+    if action.endswith("reclaim"):
+        return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER, StopDetail.RECLAIM)
+    if action.endswith("preempt"):
+        return _sign(said, StopCause.PREEMPTED_BY_SCHEDULER)
     return _sign(said, StopCause.EVICTED, action if action.isalpha() else "")
 
 
@@ -180,7 +191,7 @@ def _parse_operator_event(said: Quoted) -> StopSign | None:
     if _RESTART_REASON.fullmatch(said.reason) or message.startswith("Start to execute action Restart"):
         return _sign(said, StopCause.RESTARTED_BY_OPERATOR)
     if (pod := parse_replaced_ray_pod(message)) and (ended := _RAY_EXIT.search(message)):
-        return _sign(said, StopCause.RESTARTED_BY_OPERATOR, exit_detail(int(ended[1]), ended[2]), pod)
+        return with_exit(_sign(said, StopCause.RESTARTED_BY_OPERATOR, named_pod=pod), int(ended[1]), ended[2])
     if ended := _EXECUTOR_EXIT.match(message):
         return _reported_exit(said, ended[1], int(ended[2]), ended[3])
     if ended := _REPLICA_EXIT.fullmatch(message):
@@ -193,12 +204,13 @@ def _reported_exit(said: Quoted, pod: str, code: int, reason: str = "") -> StopS
     if code in _EXITS_AFTER_DELETION and reason != OOM_KILLED:
         return None
     # The operator repeats its Event for as long as the Pod exists.
-    detail = exit_detail(code, reason)
-    return StopSign(at=said.since, cause=StopCause.CONTAINER_FAILED, detail=detail, named_pod=pod, said=said)
+    sign = StopSign(at=said.since, cause=StopCause.CONTAINER_FAILED, named_pod=pod, said=said)
+    return with_exit(sign, code, reason)
 
 
-def exit_detail(code: int, reason: str) -> str:
-    return reason if reason == OOM_KILLED else f"exit code {code}"
+def with_exit(sign: StopSign, code: int, reason: str) -> StopSign:
+    """Add a container's exit to a sign. Of its reasons, only OOMKilled says more than the code."""
+    return replace(sign, exit_code=code, detail=reason if reason == OOM_KILLED else "")
 
 
 def parse_replaced_ray_pod(message: str) -> str | None:

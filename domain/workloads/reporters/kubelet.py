@@ -28,6 +28,9 @@ IMAGE_FAILURES: Final = PULL_FAILURES | {INVALID_IMAGE, NEVER_PULL}
 CONFIG_ERROR: Final = "CreateContainerConfigError"
 START_ERROR: Final = "StartError"
 OOM_KILLED: Final = "OOMKilled"
+DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
+RESTARTING_ALL: Final = "RestartingAllContainers"
+"""The reason of each container's wait and last exit after a rule RestartAllContainers. It has no times."""
 ATTACH_FAILED: Final = "FailedAttachVolume"
 MOUNT_FAILURES: Final = frozenset({"FailedMount", "FailedMapVolume", ATTACH_FAILED})
 DEVICES_FAILED: Final = "FailedPrepareDynamicResources"
@@ -46,7 +49,7 @@ _LONG_RUN_US: Final = 600 * SECOND
 """After a run of this length, the kubelet also forgets the earlier crashes of a container."""
 _OUTLASTED_US: Final = 10 * SECOND
 
-_STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing", RESTARTING_ALL})
 _BACK_OFF: Final = "CrashLoopBackOff"
 _NOT_STARTED: Final = frozenset({START_ERROR, "ContainerCannotRun"})
 _PAST_SETUP: Final = frozenset({PULLING, PULLED})
@@ -105,6 +108,11 @@ class ContainerExit(NamedTuple):
     def duration_us(self) -> int:
         return max(self.ended - self.began, 0) if self.began else 0
 
+    @property
+    def is_reboot(self) -> bool:
+        """Whether containerd, as it started, found the container's process gone (cri/server/restart.go)."""
+        return (self.code, self.reason) == (255, "Unknown")
+
 
 class ContainerReport(NamedTuple):
     """The parsed status of one container of a Pod.
@@ -138,7 +146,7 @@ class ContainerReport(NamedTuple):
             return self.has_crashed and self.failure.duration_us >= _LONG_RUN_US
         if not self.is_running:
             return self.has_ended
-        if self.before is None or self.before.duration_us >= _LONG_RUN_US:
+        if self.before is None or self.before.is_reboot or self.before.duration_us >= _LONG_RUN_US:
             return True
         return now - self.began >= min(self.before.duration_us + _OUTLASTED_US, _LONG_RUN_US)
 

@@ -17,9 +17,16 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import FAILURES, PREEMPTIONS, JobStops, Stop, StopCause, StopSign
+from ganger.domain.findings.stops import (
+    FAILURES,
+    PREEMPTIONS,
+    JobStops,
+    Stop,
+    StopCause,
+    StopDetail,
+    StopSign,
+)
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 
 _SAME_MOMENT_US: Final = 2 * SECOND
@@ -215,11 +222,19 @@ def _incidents_of_pod(run: PodRun) -> Iterator[_Incident]:
         yield _Incident(_exact_time(disruption, run), disruption, run)
         # A kubelet kills the containers first, and sets the Pod's condition afterwards.
         failures = [sign for sign in failures if sign.at < disruption.at - _SAME_MOMENT_US]
-    distinct = _distinct_failures(failures)
+    distinct = _distinct_failures(list(_without_repeated_restarts(failures)))
     has_failed = run.ended is not None and not (run.was_deleted or run.has_succeeded or disruption)
     for sign in distinct:
         is_final = has_failed and sign is distinct[-1]
-        yield _Incident(_exact_time(sign, run), sign, run, is_in_place=not is_final)
+        told = _node_loss_by_reboot(sign, signs) if sign.detail == StopDetail.REBOOT else sign
+        yield _Incident(_exact_time(told, run), told, run, is_in_place=not is_final)
+
+
+def _node_loss_by_reboot(ended: StopSign, signs: Sequence[StopSign]) -> StopSign:
+    """Return the loss that a container's exit shows. The exit has the time at which the node was back."""
+    recent = (sign for sign in signs if ended.at - SLOW_END_US <= sign.at <= ended.at)
+    silent_since = _last_qualifier_time(recent, StopCause.NODE_LOST)
+    return replace(ended, cause=StopCause.NODE_LOST, at=silent_since or ended.at)
 
 
 def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
@@ -235,13 +250,13 @@ def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
         return None
     timely = [sign for sign in recent if sign.at <= run.ended + _SAME_STOP_US]
     sign = replace(_most_specific(timely), at=recent[0].at)
-    if sign.cause is StopCause.EVICTED and run.was_cordoned:
+    if sign.cause is StopCause.EVICTED and run.was_cordoned and sign.detail != StopDetail.SHUFFLE:
         return replace(sign, cause=StopCause.DRAINED)
     if sign.cause is StopCause.NODE_LOST and silent_since:
         # A Pod tolerates a silent node for some minutes before it is evicted.
         return replace(sign, at=min(sign.at, silent_since))
-    if sign.detail == TAINTED and run.evicting_taints:
-        return replace(sign, cause=StopCause.EVICTED, detail=f"{TAINTED} {' or '.join(run.evicting_taints)}")
+    if sign.detail == StopDetail.TAINT and run.evicting_taints:
+        return replace(sign, cause=StopCause.EVICTED, detail_names=run.evicting_taints)
     return sign
 
 
@@ -256,7 +271,8 @@ def _with_early_node_losses(incidents: Sequence[_Incident]) -> Iterator[_Inciden
         at = incident.at
         run = incident.run
         is_lost = incident.sign.cause is StopCause.NODE_LOST
-        if run and is_lost and _last_qualifier_time(run.signs, StopCause.NODE_LOST):
+        is_reboot = incident.sign.detail == StopDetail.REBOOT
+        if run and is_lost and (is_reboot or _last_qualifier_time(run.signs, StopCause.NODE_LOST)):
             first = bisect_right(failures, max(at - _SAME_STOP_US, run.bound or 0))
             at = min([at, *failures[first : first + 1]])
         yield incident._replace(at=at)
@@ -264,12 +280,17 @@ def _with_early_node_losses(incidents: Sequence[_Incident]) -> Iterator[_Inciden
 
 def _most_specific(signs: Sequence[StopSign]) -> StopSign:
     """Return the sign with the most specific disruption, completed by the other signs with that cause."""
+    # Volcano sets the condition of a preemption for each eviction. Only its Event has the cause.
+    signs = [sign for sign in signs if sign.detail == StopDetail.SHUFFLE] or signs
     cause = min((sign.cause for sign in signs), key=_DISRUPTIONS.index)
     alike = [sign for sign in signs if sign.cause is cause]
+    detailed = next((sign for sign in alike if sign.detail or sign.exit_code), alike[0])
     return replace(
         alike[0],
         by=next((sign.by for sign in alike if sign.by), ""),
-        detail=next((sign.detail for sign in alike if sign.detail), ""),
+        detail=detailed.detail,
+        detail_names=detailed.detail_names,
+        exit_code=detailed.exit_code,
         named_pod=next((sign.named_pod for sign in alike if sign.named_pod), ""),
         said=next((sign.said for sign in alike if sign.said), None),
         preemptor=tuple(dict.fromkeys(name for sign in signs for name in sign.preemptor)),
@@ -280,6 +301,16 @@ def _exact_time(sign: StopSign, run: PodRun) -> int:
     """Return the time of the Pod's end if the sign has that time in whole seconds; else the sign's time."""
     at = _end_of(run) if 0 <= _end_of(run) - sign.at < SECOND else sign.at
     return max(at, run.bound or 0)
+
+
+def _without_repeated_restarts(signs: Iterable[StopSign]) -> Iterator[StopSign]:
+    """Skip the later signs of one restart of all containers. Their times differ, but not their counts."""
+    seen = set()
+    for sign in signs:
+        restart = (sign.container, sign.count)
+        if sign.detail != StopDetail.ALL_CONTAINERS_RESTARTED or restart not in seen:
+            yield sign
+        seen.add(restart)
 
 
 def _distinct_failures(signs: Sequence[StopSign]) -> list[StopSign]:
@@ -402,6 +433,8 @@ def _stops_of_groups(
             by=sign.by,
             preemptor=find_preemptor(sign) if sign.preemptor else None,
             detail=sign.detail,
+            detail_names=sign.detail_names,
+            exit_code=sign.exit_code,
             container=sign.container,
             pod=run.name,
             pod_uid=run.uid,

@@ -11,7 +11,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.stops import StopCause, StopSign
+from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, ObjectObserved, PodEvicted, PodUpdated, VerdictObserved
@@ -91,7 +91,7 @@ def _own_eviction_sign(evicted: PodEvicted) -> StopSign:
     said = Quoted(by="ganger", reason=PREEMPTED, message=evicted.message, since=evicted.at, last=evicted.at)
     sign = StopSign(at=evicted.at, cause=StopCause.PREEMPTED_BY_SCHEDULER, by=said.by, said=said)
     if evicted.released:
-        return replace(sign, cause=StopCause.EVICTED, detail=disruptions.RELEASED)
+        return replace(sign, cause=StopCause.EVICTED, detail=StopDetail.RELEASED)
     return replace(sign, preemptor=(evicted.preemptor,))
 
 
@@ -114,7 +114,9 @@ def _pod_signs(status: ManifestSection, seen_at: int) -> Iterator[StopSign]:
     """Yield the earlier failures of a Pod's containers, and then what has ended their current runs."""
     containers = _deciding_containers(status)
     for container in containers:
-        if container.before and container.before.code and container.before.ended:
+        if container.before and container.before.reason == kubelet.RESTARTING_ALL:
+            yield from _restart_of_all_signs(container, seen_at)
+        elif container.before and container.before.code and container.before.ended:
             has_restarted = container.is_running or container.has_ended
             yield _exit_sign(container, container.before, container.restarts + (not has_restarted))
     exits = [
@@ -154,13 +156,25 @@ def _validate_container_status(container: ManifestSection) -> None:
 
 
 def _exit_sign(container: kubelet.ContainerReport, ended: kubelet.ContainerExit, count: int) -> StopSign:
-    return StopSign(
-        at=ended.ended,
-        cause=StopCause.CONTAINER_FAILED,
-        detail=disruptions.exit_detail(ended.code, ended.reason),
-        container=container.name,
-        count=max(count, 1),
-    )
+    sign = _failure_sign(container, ended.ended, count)
+    if ended.is_reboot:
+        return replace(sign, detail=StopDetail.REBOOT)
+    return disruptions.with_exit(sign, ended.code, ended.reason)
+
+
+def _restart_of_all_signs(container: kubelet.ContainerReport, seen_at: int) -> Iterator[StopSign]:
+    """Yield the last restart by a rule RestartAllContainers. The next start or the wait for it dates it."""
+    if container.has_ended:
+        at = container.failure.began if container.failure else 0
+    else:
+        at = container.began or seen_at
+    if at:
+        sign = _failure_sign(container, at, container.restarts)
+        yield replace(sign, detail=StopDetail.ALL_CONTAINERS_RESTARTED)
+
+
+def _failure_sign(container: kubelet.ContainerReport, at: int, count: int) -> StopSign:
+    return StopSign(at=at, cause=StopCause.CONTAINER_FAILED, container=container.name, count=max(count, 1))
 
 
 def _ending_sign(status: ManifestSection, first_exit: StopSign | None, seen_at: int) -> StopSign:
@@ -185,7 +199,8 @@ def _ending_sign(status: ManifestSection, first_exit: StopSign | None, seen_at: 
         eviction = target.reason.partition("WorkloadEvictedDueTo")[2]
         return (disruptions.parse_kueue_eviction(eviction, target) if eviction else None) or no_stop
     if kubelet.is_pod_rejected(status.fields):
-        return no_stop
+        # After a reboot, the kubelet admits its Pods anew, maybe before their devices are back.
+        return failure if failure.detail == StopDetail.REBOOT else no_stop
     return disruptions.parse_pod_reason(said) or replace(failure, detail=reason or failure.detail)
 
 
@@ -203,8 +218,9 @@ def _workload_signs(status: ManifestSection, _: int) -> Iterator[StopSign]:
     # The merge rule compares the counts of signs with one reason, and an Event `Preempted` has another count.
     said = replace(evicted, reason="Evicted") if evicted.reason == "Preempted" else evicted
     if sign := disruptions.parse_kueue_eviction(evicted.reason, said):
-        if preempted := status.first_true_condition("", "Preempted"):
-            sign = replace(sign, detail=sign.detail or preempted.reason)
+        preempted = status.first_true_condition("", "Preempted")
+        if preempted and preempted.reason.startswith("InCohort"):
+            sign = replace(sign, detail=sign.detail or StopDetail.RECLAIM)
         yield replace(sign, count=counts.get(sign.cause, 1), is_counter=not sign.at)
 
 

@@ -5,10 +5,14 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.stop_words import cause_name, count_by_cause, describe_stop, how_often
+from ganger.domain.describing.stop_words import (
+    count_by_cause,
+    describe_stop,
+    describe_stop_counts,
+)
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience, Ref, join_first_few
+from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import render_quote
 from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -90,7 +94,8 @@ def _last_stops_of_repeated_causes(known: JobStops) -> Iterator[Stop]:
 def _has_recovered(case: Case, stop: Stop) -> bool:
     """Return True if the job got over `stop`, so that today's wait has another origin, such as scaling."""
     running = [pod for pod in case.job.bound if pod.phase == "Running" and pod.deletion is None]
-    if stop.cause in FAILURES and any(pod.uid == stop.pod_uid for pod in running):
+    may_keep_pod = stop.cause in FAILURES or stop.is_in_place
+    if may_keep_pod and any(pod.uid == stop.pod_uid for pod in running):
         return True
     replaced_by = stop.at + LONGEST_REPLACEMENT_US
     if any(pod.phase == "Pending" and pod.created_us <= replaced_by for pod in case.job.pods):
@@ -127,38 +132,9 @@ def render_stop_summary(concluded: StopConclusions, audience: Audience) -> StopS
         count=counts.total(),
         at_least=not concluded.known.is_complete,
         by_cause={cause.value: count for cause, count in counts.most_common()},
-        text=_describe_counts(concluded.known, audience),
+        text=describe_stop_counts(concluded.known, audience),
         waits_after="" if last is None else audience.render(describe_stop(last)),
         is_last_told=concluded.is_last_told,
         suspect_node=concluded.suspect_node,
         cures=render_remedies(concluded.cures, audience),
     )
-
-
-def _describe_counts(known: JobStops, audience: Audience) -> str:
-    """Return text like `at least 3 times (twice preempted by Job hot; once evicted by a drain)`."""
-    counts = count_by_cause(known)
-    total = how_often(counts.total())
-    if not known.is_complete:
-        total = f"at least {total}"
-    names = {cause: _name_cause(known, cause, audience) for cause in counts}
-    if len(counts) > 1:
-        causes = (f"{how_often(count)} {names[cause]}" for cause, count in counts.most_common())
-        return f"{total} ({'; '.join(causes)})"
-    is_last_typical = len({stop.preemptor for stop in known.stops}) == 1
-    if not is_last_typical:
-        (name,) = names.values()
-        return f"{total} ({name})"
-    # Each restart may have had another cause.
-    if counts.total() == 1 or StopCause.RESTARTED_BY_OPERATOR in counts:
-        return total
-    return f"{total}, for the same cause"
-
-
-def _name_cause(known: JobStops, cause: StopCause, audience: Audience) -> str:
-    """Return the words for a cause below the label `Stopped`, with the preemptors if all are known."""
-    preemptors = [stop.preemptor for stop in known.stops if stop.cause is cause and stop.preemptor]
-    if len(preemptors) < count_by_cause(known)[cause]:
-        return cause_name(cause).removeprefix("stopped ")
-    jobs = dict.fromkeys(audience.render((Ref.parse(each),)) for each in preemptors)
-    return audience.render(("preempted by ", *join_first_few((job,) for job in jobs)))

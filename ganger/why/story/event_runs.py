@@ -40,10 +40,10 @@ from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt
 from ganger.history.lives import log_subject_of_job
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.read_object_changes import (
-    RUNS_AGAIN,
     LifecycleChange,
     ObservedChange,
     ObservedChangeDescriber,
+    PodProblem,
 )
 from ganger.history.updates import ObjectVersions
 from ganger.store.chain import StoredEvent
@@ -145,17 +145,16 @@ class EventRun:
     @property
     def reports_failed_pod(self) -> bool:
         """Return True for the status of a Pod that has failed, and so waits for nothing."""
-        return self._pod_status_text.startswith("Failed")
+        return not self._pod_problems.isdisjoint({PodProblem.FAILED, PodProblem.FAILED_WITH_REASON})
 
     @property
     def reports_restarted_pod(self) -> bool:
         """Return True for the status of a Pod whose failed containers all run again."""
-        return all(each.endswith(RUNS_AGAIN) for each in self._pod_status_text.split("; "))
+        return self._pod_problems == {PodProblem.CONTAINER_RESTARTED}
 
     @property
-    def _pod_status_text(self) -> str:
-        said = self.change.said if self.change else ()
-        return said[1] if said[:1] == (POD_STATUS.name,) else ""
+    def _pod_problems(self) -> frozenset[PodProblem]:
+        return self.change.pod_problems if self.change else frozenset()
 
     @property
     def refusal_reason(self) -> str:
@@ -196,7 +195,7 @@ class EventRun:
                 return first.outcome == "scheduled"
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
                 return self.new_minimum is None
-            case _ if self.change is not None and self.change.said == (POD_STATUS.name, "Failed"):
+            case _ if self._pod_problems == {PodProblem.FAILED}:
                 return True  # without a reason, it repeats the Pod's phase
             case _:
                 return self.lifecycle_change in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)

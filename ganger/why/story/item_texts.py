@@ -46,7 +46,7 @@ def build_story_item(
         shown.describe(subject, audience.sees), audience.namespace, audience.sees
     )
     time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
-    stops = list(stop_lines(past.stops_of_step(step, life), words, time, audience))
+    stops = list(stop_lines(past.stops_of_step(step, life), shown, time, audience))
     is_stop = shown.lifecycle_change is LifecycleChange.EVICTED or _reports_stopped_pod(
         shown, past.stops_of(life)
     )

@@ -4,11 +4,11 @@ from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.describing.stop_words import describe_stop, describe_stop_cause, time_run_suffix
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.describing.stop_words import describe_stop, time_run_suffix
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.stops import Stop
 from ganger.domain.kube.times import rfc3339
-from ganger.why.story.event_runs import PAUSE_US
+from ganger.why.story.event_runs import PAUSE_US, EventRun
 from ganger.why.story.steps import StoryStep
 
 _MAX_LINES: Final = 4
@@ -42,15 +42,18 @@ def stops_by_step(
     return by_step
 
 
-def stop_lines(stops: Sequence[NumberedStop], row: str, row_time: int, audience: Audience) -> Iterator[str]:
+def stop_lines(
+    stops: Sequence[NumberedStop], row: EventRun, row_time: int, audience: Audience
+) -> Iterator[str]:
     """Yield lines such as `stop 2: it was preempted by Job hot after 40m`.
 
-    A cause that the words of the `row` already give is left out. Many stops are only counted.
+    A preemptor that the `row` already names is left out. Many stops are only counted.
     """
+    named = row.change.preemptors if row.change else ()
     shown = stops if len(stops) <= _MAX_LINES else stops[: _MAX_LINES - 1]
     for number, stop in shown:
         when = "" if abs(stop.at - row_time) <= PAUSE_US else f", at {rfc3339(stop.at)}"
-        if audience.render(describe_stop_cause(stop)).removeprefix("was ") in row:
+        if stop.preemptor and Ref.parse(stop.preemptor) in named:
             yield f"that was stop {number}{when}{time_run_suffix(stop)}"
         else:
             yield f"stop {number}{when}: it {audience.render(describe_stop(stop))}"

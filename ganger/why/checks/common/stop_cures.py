@@ -4,11 +4,11 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from ganger.domain.describing.stop_words import probe_name
+from ganger.domain.describing.stop_words import describe_detail, probe_name
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.remedy_kinds import RemedyKind
-from ganger.domain.findings.stops import Stop, StopCause
+from ganger.domain.findings.stops import POD_LIMITS, Stop, StopCause, StopDetail, StopSign
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter, kubelet
 from ganger.why.case.case import Case
 
@@ -20,6 +20,7 @@ _FAILURES: Final = (
     StopCause.RESTARTED_BY_OPERATOR,
 )
 """The causes that a faulty node can bring about."""
+_NO_FAULTS_OF_NODE: Final = (kubelet.OOM_KILLED, *POD_LIMITS, StopDetail.ALL_CONTAINERS_RESTARTED)
 
 
 def cure_for(case: Case, stop: Stop) -> Remedy:
@@ -31,9 +32,10 @@ def find_suspect_node(stops: Iterable[Stop]) -> str | None:
     """Return the node on which different Pods failed first, while their peers ran elsewhere.
 
     The node must have most of the failures, since a job that fails everywhere also meets some node twice.
-    A container that exceeds its own memory limit says nothing about its node.
+    A Pod that exceeds its own limit says nothing about its node. After RestartAllContainers, the first
+    member is unknown.
     """
-    failures = [stop for stop in stops if stop.cause in _FAILURES and stop.detail != kubelet.OOM_KILLED]
+    failures = [stop for stop in stops if stop.cause in _FAILURES and stop.detail not in _NO_FAULTS_OF_NODE]
     by_pod = {stop.pod_uid or stop.pod: stop for stop in failures if stop.node}
     pods_by_node = Counter(stop.node for stop in by_pod.values() if stop.had_peers_elsewhere)
     for node, count in pods_by_node.items():
@@ -47,13 +49,24 @@ def suspect_node_cure(node: str) -> Remedy:
     return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
 
 
+def pod_limit_cure(stop: Stop | StopSign) -> Remedy:
+    """Return the cure for a stop whose detail is one of POD_LIMITS."""
+    if stop.detail == StopDetail.POD_DEADLINE:
+        return _cure(Fix.FIX_TEMPLATE, "raise or remove activeDeadlineSeconds in the spec of its Pods")
+    return _cure(Fix.FIX_TEMPLATE, f"raise {describe_detail(stop)}, or write to a persistent volume")
+
+
+def restart_rule_cure() -> Remedy:
+    text = "find out which container exits with a code in its restartPolicyRules, and why"
+    return _cure(Fix.READ_LOGS, text)
+
+
 def _cure(kind: RemedyKind, text: str, *commands: str) -> Remedy:
     return Remedy(kind=kind, phrase=(text,), commands=commands)
 
 
 def _against_preemption(case: Case, stop: Stop) -> Remedy:
-    message = stop.said.message if stop.said else ""
-    if stop.detail.startswith(("reclaim", "InCohort")) or "within the cohort" in message:
+    if stop.detail == StopDetail.RECLAIM:
         return _cure(Fix.RAISE_QUOTA, "it ran on borrowed quota, so raise the own quota of its queue")
     return _cure(Fix.RAISE_PRIORITY, "give it a higher priority, or save checkpoints to lose less work")
 
@@ -67,7 +80,9 @@ def _against_queue_eviction(case: Case, stop: Stop) -> Remedy:
 
 
 def _against_kubelet_eviction(case: Case, stop: Stop) -> Remedy:
-    if stop.detail in ("ephemeral-storage", "storage limit"):
+    if stop.detail in POD_LIMITS:
+        return pod_limit_cure(stop)
+    if stop.detail == "ephemeral-storage":
         return _cure(Fix.FIX_TEMPLATE, "give its Pods more ephemeral-storage, or a persistent volume")
     if stop.detail == "memory":
         return _cure(Fix.FIX_TEMPLATE, "request as much memory as its Pods use")
@@ -89,11 +104,17 @@ def _against_scale_down(case: Case, stop: Stop) -> Remedy:
 
 
 def _against_eviction(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == StopDetail.SHUFFLE:
+        text = "ask your administrator to turn off Volcano's action shuffle, or save checkpoints"
+        return _cure(Fix.CONFIGURE, text)
     events = kubectl("get", "events", namespace=case.ref.namespace)
     return _cure(Fix.READ_WARNING, "read in the Events why it was evicted", events)
 
 
 def _against_lost_node(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == StopDetail.REBOOT:
+        text = f"ask your administrator why node {stop.node} rebooted, and save checkpoints"
+        return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", stop.node))
     return _cure(Fix.USE_OTHER_NODES, "avoid spot nodes and other short-lived nodes, or save checkpoints")
 
 
@@ -103,6 +124,8 @@ def _against_failed_probe(case: Case, stop: Stop) -> Remedy:
 
 
 def _against_failed_container(case: Case, stop: Stop) -> Remedy:
+    if stop.detail == StopDetail.ALL_CONTAINERS_RESTARTED:
+        return restart_rule_cure()
     container = f"container {stop.container}" if stop.container else "the failed container"
     if stop.detail == kubelet.OOM_KILLED:
         return _cure(Fix.FIX_TEMPLATE, f"raise the memory limit of {container}")

@@ -8,7 +8,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.stops import OWN_FAILURES, Stop, StopCause
+from ganger.domain.findings.stops import OWN_FAILURES, Stop, StopCause, StopDetail
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
@@ -203,7 +203,8 @@ def _counts_evictions(part: JobPart) -> bool:
 
 def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
     again = ("submit ", case.job.parts[0].ref, " again")
-    if _counts_evictions(part) and stop.cause not in _CURED_IN_TEMPLATE:
+    can_be_ignored = stop.detail != StopDetail.REBOOT  # a reboot sets no DisruptionTarget
+    if _counts_evictions(part) and can_be_ignored and stop.cause not in _CURED_IN_TEMPLATE:
         return Remedy(kind=Fix.RESUBMIT, phrase=(*again, f", with {_IGNORE_DISRUPTIONS}"))
     from ganger.why.checks.common.stop_cures import cure_for
 

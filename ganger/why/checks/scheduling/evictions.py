@@ -1,14 +1,12 @@
 """Evictions: the preemption of a job is withheld, or KAI has evicted the job itself."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from ganger.domain.describing.setbacks import parse_binding_refusal, parse_preemption_pause_end
+from ganger.domain.describing.stop_words import describe_kai_action, describe_kai_eviction
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Fix
-from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.stops import StopCause
-from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -17,13 +15,6 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.scheduling.unplaced_pods import refusal_cause_clauses
 from ganger.why.checks.started import enough_pods_are_bound
-
-_ACTIONS: Final = {
-    "reclaim": "it was a reclaim, since its Queue used more than its quota or its fair share",
-    "preempt": "it was a preemption by a more important job of the same Queue",
-    "consolidation": "it was a consolidation, since KAI found room for these Pods on other nodes",
-    "stalegangeviction": "the gang had fewer Pods than its minimum for too long",
-}
 
 
 class PausedOrFutilePreemptionCheck(Check):
@@ -124,13 +115,11 @@ class EvictedByKaiCheck(Check):
         if stop.said is None or stop.said.reason != EVICT or stop.at < min(map(kai_last_start_time, gangs)):
             return
         is_preemption = stop.cause is StopCause.PREEMPTED_BY_SCHEDULER
-        action = stop.detail or ("preempt" if is_preemption else "")
-        preemptor: Phrase = () if stop.preemptor is None else (" for ", Ref.parse(stop.preemptor))
         yield Finding(
             code=self.codes[0],
             status=Effect.WAITS,
-            summary=("KAI evicted its Pods", *preemptor, f" at {rfc3339(stop.at)}"),
-            clauses=((_ACTIONS.get(action, "its Event says why"),),),
+            summary=describe_kai_eviction(stop),
+            clauses=((describe_kai_action(stop),),),
             said=stop.said,
             is_detail=is_preemption and case.shared is None,  # the headline has it
         )

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from ganger.domain.describing.stop_words import RESTARTED_BY_RULE
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Fix
@@ -11,6 +12,7 @@ from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.common.stop_cures import restart_rule_cure
 from ganger.why.checks.started import is_sidecar_of
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
@@ -34,6 +36,10 @@ class CrashAtStartCheck(StartupCheck):
         container = next((each for each in stuck.container_reports if _is_crashing(case, stuck, each)), None)
         if container is None or (ended := container.failure or container.before) is None:
             return None
+        if ended.is_reboot:
+            return None
+        if ended.reason == kubelet.RESTARTING_ALL:
+            return _restart_of_all_fault()
         is_init = container.is_init and not is_sidecar_of(case, stuck.pod, container)
         name = (
             f"sidecar {container.name}"
@@ -73,6 +79,13 @@ class CrashAtStartCheck(StartupCheck):
             Effect.BLOCKS if container.failure or container.restarts > 1 else Effect.WAITS,
             since=container.began,
         )
+
+
+def _restart_of_all_fault() -> PodFault:
+    clauses = ((f"it {RESTARTED_BY_RULE}",),)
+    return PodFault(
+        Code.STARTUP_CRASHED, "got restarted", clauses, (restart_rule_cure(),), status=Effect.WAITS
+    )
 
 
 def _precedes_eviction(case: Case, stuck: StuckPod) -> bool:

@@ -2,13 +2,17 @@
 
 from typing import Final
 
+from ganger.domain.describing.stop_words import describe_detail
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.remedy_kinds import Fix
+from ganger.domain.findings.stops import POD_LIMITS
 from ganger.domain.workloads.reporters import kubelet
+from ganger.domain.workloads.reporters.disruptions import parse_pod_reason
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.common.stop_cures import pod_limit_cure
 from ganger.why.checks.started import runs_on_lost_node
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
@@ -80,6 +84,9 @@ class RejectedByKubeletCheck(StartupCheck):
             Fix.FIX_TEMPLATE, "request more of the resource that the kubelet names, or use less of it"
         )
         said = stuck.quote_kubelet("Evicted", stuck.status.get("message") or "")
+        if said and (sign := parse_pod_reason(said)) and sign.detail in POD_LIMITS:
+            why = f"it exceeded {describe_detail(sign)}"
+            remedy = (pod_limit_cure(sign),)
         return PodFault(
             self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True, names_pods=True
         )

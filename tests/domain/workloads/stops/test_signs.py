@@ -5,7 +5,9 @@ from io import BytesIO
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
+from ganger.domain.describing.stop_words import describe_detail
 from ganger.domain.kube.kinds import EVENT
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import Event, ObjectObserved
@@ -30,7 +32,21 @@ STOPS = [
     ("Pod", "Preempted", "Preempted by pod 1f on node a", "preemptedByScheduler", ""),
     ("Pod", "Evict", "Pod is evicted, because of reclaim", "preemptedByScheduler", "reclaim"),
     ("Pod", "Evicted", "The node was low on resource: memory. ", "evictedByKubelet", "memory"),
-    ("Pod", "Evicted", 'Usage of EmptyDir volume "a" exceeds', "evictedByKubelet", "storage limit"),
+    (
+        "Pod",
+        "Evicted",
+        'Usage of EmptyDir volume "a" exceeds',
+        "evictedByKubelet",
+        "the sizeLimit of emptyDir a",
+    ),
+    (
+        "Pod",
+        "DeadlineExceeded",
+        "Pod was active on the node longer",
+        "evictedByKubelet",
+        "the activeDeadlineSeconds of its Pod",
+    ),
+    ("Pod", "Evict", "Pod is evicted, because of shuffle", "evicted", "shuffle"),
     ("Pod", "Preempting", "Preempted in order to admit critical pod", "evictedByKubelet", "critical Pod"),
     ("Pod", "Evicted", "Evicted pod: Underutilized", "scaledDown", "Underutilized"),
     ("Pod", "ScaleDown", "deleting pod for node scale down", "scaledDown", ""),
@@ -125,9 +141,10 @@ def signs_of(events):
 
 
 def causes_in(cluster):
-    return [
-        (sign.cause, sign.detail) for sign in signs_of(map(cluster.event, range(1, cluster.position + 1)))
-    ]
+    signs = signs_of(map(cluster.event, range(1, cluster.position + 1)))
+    # Redaction hides the name of a volume.
+    named_alike = (replace(sign, detail_names=("a",) * len(sign.detail_names)) for sign in signs)
+    return [(sign.cause, describe_detail(sign)) for sign in named_alike]
 
 
 @pytest.mark.parametrize(("kind", "reason", "message", "cause", "detail"), STOPS)
@@ -135,7 +152,7 @@ def test_a_normal_event_with_a_cause_is_watched_and_dumped(kind, reason, message
     written = event(kind, reason, message)
     dumped = trim_for_dump(observation(written))
     (sign,) = signs_of(watch(written))
-    assert (sign.at, sign.cause, sign.detail) == (100 * SECOND, cause, detail)
+    assert (sign.at, sign.cause, describe_detail(sign)) == (100 * SECOND, cause, detail)
     assert signs_of(watch(dumped)) == [sign]
     assert "hush" not in json.dumps(dumped) + sign.said.message
     assert f"reason!={reason}" not in Collection(EVENT).field_selector(watch=True)["fieldSelector"].split(",")
