@@ -117,6 +117,14 @@ class Stop(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The node of that Pod."""
     pods: tuple[str, ...] = ()
     """The names of all Pods that ended in this stop."""
+    uids: tuple[str, ...] = ()
+    """The uids of these Pods."""
+    ended_uids: tuple[str, ...] = ()
+    """The same without the Pods that only restarted a container."""
+    member: str = ""
+    """A name that the first Pod shares with the Pods that it replaced, and with its replacements."""
+    nodes: tuple[str, ...] = ()
+    """The nodes of all Pods that the same cause has hit."""
     is_in_place: bool = False
     """Whether the Pods stayed, and only restarted containers."""
     had_peers_elsewhere: bool = False

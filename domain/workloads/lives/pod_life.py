@@ -1,0 +1,126 @@
+"""The life of a Pod: when it was created, got its node, ran and ended.
+
+All times are in microseconds, and follow the rule of `SeenTime`. Where no recorder saw them, a Pod has its
+node from its condition `PodScheduled` until its last `finishedAt`, and runs from its `startTime`.
+"""
+
+import enum
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.stops import FAILURES, StopSign
+from ganger.domain.kube.times import SECOND
+
+LOG_DELAY_US: Final = 2 * SECOND
+"""The log's time of a change counts if it is at most so much later than the object's own timestamp."""
+
+
+class SeenTime(NamedTuple):
+    """The time when the log recorded a change, and the delay (`slack`) beyond which it counts as late."""
+
+    at: int
+    slack: int = LOG_DELAY_US
+
+    def log_or_object_time(self, own: int | None) -> int:
+        """Return the log's finer time, or the object's own timestamp if the log saw the change late."""
+        return own if own is not None and own < self.at - self.slack else self.at
+
+
+class LifeStage(enum.IntEnum):
+    GATED = 0
+    """A queue has not admitted the Pod."""
+    PENDING = 1
+    ASSUMED = 2
+    """It has room on a node, but is not bound yet."""
+    ON_NODE = 3
+    LEAVING = 4
+    """It is being deleted, and still has its room."""
+    SUCCEEDED = 5
+    OVER = 6
+    """It has no room, and has failed or was deleted."""
+
+
+class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
+    """What the log shows of one Pod. A time is None if it has not come, or is unknown."""
+
+    key: str
+    uid: str = ""
+    group: str | None = None
+    """The key of its last PodGroup."""
+    owner: str = ""
+    """The name of its controller."""
+    index: str = ""
+    """Its completion index, if its Job has indexes."""
+    is_daemon: bool = False
+    """Whether it comes and goes with its node."""
+    position: int = 0
+    """The position of the event that added it."""
+    stage: LifeStage = LifeStage.PENDING
+    phase: str = ""
+    node: str = ""
+
+    created: int = 0
+    ungated: int | None = None
+    """Since when it has had no scheduling gates."""
+    assigned: int | None = None
+    """Since when it has had room on `node`. An assumed Pod has that before it is bound."""
+    bound: int | None = None
+    started: int | None = None
+    """When its containers first ran."""
+    outages: tuple[int, ...] = ()
+    """The times at which a main container went down, and at which all ran again, in turn."""
+    ended: int | None = None
+    """When its deletion began, or when it failed or succeeded: the first of these."""
+    left: int | None = None
+    """When it gave back its room. None also if it was first seen after its end, without a `finishedAt`."""
+
+    was_deleted: bool = False
+    """Whether a deletion ended it."""
+    has_succeeded: bool = False
+    """Whether its success ended it."""
+    has_finish_time: bool = False
+    """Whether `left` rests on a `finishedAt`. If not, the log may have seen the end late."""
+    phase_seen: int = 0
+    """When the log first saw a phase after Pending."""
+    cannot_start: bool = False
+    """Whether no main container has ever begun, whatever the phase says."""
+
+    disrupted: int | None = None
+    """Since when it has the condition DisruptionTarget."""
+    preempted: int | None = None
+    """When a scheduler chose it as a victim."""
+    eviction_seen: int | None = None
+    """When the log first saw an eviction whose cause only the node shows."""
+    was_cordoned: bool = False
+    """Whether its node was cordoned at that eviction."""
+    evicting_taints: tuple[str, ...] = ()
+    """The keys of its node's NoExecute taints at that eviction, unless the node was down."""
+    node_lost: int | None = None
+    """If it ended with its node: when that node was deleted, or stopped being ready."""
+    signs: tuple[StopSign, ...] = ()
+
+    @property
+    def name(self) -> str:
+        return self.key.rpartition("/")[2]
+
+    @property
+    def is_failing(self) -> bool:
+        return len(self.outages) % 2 == 1
+
+    @property
+    def has_room(self) -> bool:
+        return LifeStage.ASSUMED <= self.stage <= LifeStage.LEAVING
+
+    def add_sign(self, sign: StopSign) -> None:
+        """Keep a new sign, unless it is the exit code of a container that the Pod's deletion has killed."""
+        follows_deletion = self.was_deleted and sign.at > (self.ended or 0) - SECOND
+        if not (follows_deletion and sign.cause in FAILURES) and sign not in self.signs:
+            self.signs = (*self.signs, sign)
+
+    def end(self, at: int, *, was_deleted: bool = False, has_succeeded: bool = False) -> None:
+        """Note the Pod's end, unless it has already ended."""
+        if self.ended is None:
+            self.ended = at
+            self.was_deleted = was_deleted
+            self.has_succeeded = has_succeeded

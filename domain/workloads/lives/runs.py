@@ -1,0 +1,308 @@
+"""Turns the lives of a job's Pods into the job's runs, with their size, waits and stops.
+
+The Pods are counted at each time at which a count changes. A Pod that has succeeded counts as running, and a
+Pod that went down in a stop counts only until that stop, however long it takes to end.
+
+1. A job waits from its creation until the Pods that it needs run at the same time.
+2. It then runs until it falls below what it needs, or has no running Pod. A Pod beyond those that it has
+   had, as after scaling up or for its next completion, is not needed for that.
+3. After that it waits again, unless a user has suspended it, or it is only being taken down.
+"""
+
+import enum
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, pairwise
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.findings.stops import Stop
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.members import members_of
+from ganger.domain.workloads.lives.pod_life import PodLife
+
+_REACTION_US: Final = 60 * SECOND
+"""A run that ends so soon after a stop has ended because of that stop."""
+
+_ACTIVE, _BOUND, _RUNNING, _SUCCEEDED, _VACANT, _DEMAND = _COUNTERS = range(6)
+"""A member is vacant from the end of its Pod until its replacement. `_DEMAND` is an index of the demands."""
+
+
+class Activity(enum.IntEnum):
+    """What a job does in a period. The first three are waits."""
+
+    LACKS_PODS = 0
+    """It has lost Pods, which are not replaced yet."""
+    LACKS_NODES = 1
+    """It waits for a queue or a scheduler, or for its first Pods."""
+    STARTS = 2
+    """The Pods that it needs have nodes, but do not run."""
+    RUNS = 3
+    SUSPENDED = 4
+    IDLE = 5
+
+
+class Period(msgspec.Struct, gc=False):
+    """A time in which a job's counts do not change. `until` is LATEST while it lasts.
+
+    `size` is how many Pods the job wants. `is_partial` means that some of them have nodes, and others not.
+    """
+
+    since: int
+    until: int
+    activity: Activity
+    size: int
+    is_partial: bool
+
+    @property
+    def is_wait(self) -> bool:
+        return self.activity < Activity.RUNS
+
+
+class Run(NamedTuple):
+    """A time in which a job ran. `ended` is LATEST while it lasts.
+
+    `size` is the most Pods that the job wanted at once in the run. `waited` is the length of the waits since
+    the run before. `stops` are those in the run, including the stop that ended it.
+    """
+
+    started: int
+    ended: int
+    size: int
+    waited: int
+    stops: tuple[Stop, ...]
+
+
+class JobLife(NamedTuple):
+    """A job's periods, which follow each other without a gap.
+
+    `bound` is when the Pods that it needs first had nodes, and `started` when they first ran.
+    """
+
+    periods: Sequence[Period]
+    bound: int | None
+    started: int | None
+    stops: Sequence[Stop]
+
+    def runs(self) -> list[Run]:
+        runs = []
+        waited = first_stop = 0
+        for is_run, group in groupby(self.periods, lambda each: each.activity is Activity.RUNS):
+            periods = list(group)
+            if not is_run:
+                waited = length_of(each for each in periods if each.is_wait)
+                continue
+            started = periods[0].since
+            ended = periods[-1].until
+            # A stop in whole seconds can seem older than the short run that it has ended.
+            earliest = started - SECOND if ended - started < SECOND else started
+            first_stop = bisect_left(self.stops, earliest, lo=first_stop, key=_time_of)
+            stops = self.stops[first_stop : bisect_right(self.stops, ended + SECOND, key=_time_of)]
+            first_stop += len(stops)
+            runs.append(Run(started, ended, max(each.size for each in periods), waited, tuple(stops)))
+        return runs
+
+    def waits_after_stops(self) -> Iterator[tuple[int, int]]:
+        """Yield the beginning and the end of each wait from a stop on. All are after the first start."""
+        first_stop = 0
+        for is_wait, group in groupby(self.periods, lambda each: each.is_wait):
+            periods = list(group)
+            since = periods[0].since
+            until = periods[-1].until
+            if not is_wait or since == until:
+                continue
+            first_stop = bisect_left(self.stops, since - _REACTION_US, lo=first_stop, key=_time_of)
+            stops = self.stops[first_stop : bisect_left(self.stops, until, key=_time_of)]
+            first_stop += len(stops)
+            if stops and self.started is not None and since >= self.started:
+                yield max(stops[0].at, since), until
+
+    def stops_with_run_times(self, *, is_complete: bool) -> Iterator[Stop]:
+        """Yield the stops, each with the time since the job's last start or stop.
+
+        Unless the source `is_complete`, a stop outside the known runs keeps the time of its own Pod.
+        """
+        run_times = {}
+        for run in self.runs():
+            since = run.started
+            for stop in run.stops:
+                run_times[stop] = max(stop.at - since, 0)
+                since = stop.at
+        for stop in self.stops:
+            is_known = stop.ran_for is not None and (is_complete or stop in run_times)
+            yield replace(stop, ran_for=run_times.get(stop)) if is_known else stop
+
+
+def length_of(periods: Iterable[Period], now: int = LATEST) -> int:
+    return sum(max(min(each.until, now) - each.since, 0) for each in periods)
+
+
+def _time_of(stop: Stop) -> int:
+    return stop.at
+
+
+def job_life(
+    pods: Sequence[PodLife],
+    demands: Sequence[Demand],
+    stops: Sequence[Stop] = (),
+    *,
+    created: int,
+    over: int | None = None,
+    ran: int | None = None,
+    started_by: int | None = None,
+) -> JobLife:
+    """Return the life of a job. The first of its `demands` holds from its creation on.
+
+    `over` is when its own object succeeded, failed or was deleted. `ran` is the start that its status
+    reports, which counts if too few of its Pods are known. `started_by` is a start that counts in any case.
+    """
+    changes = _count_changes(pods, demands, stops, created)
+    if started_by is not None:
+        changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
+    sweep = _Sweep(demands or (Demand(),), started_by)
+    for moment in sorted(changes):
+        sweep.add_period(moment // 2, changes[moment])
+    if sweep.started is None and ran is not None:
+        first = min((pod.started for pod in pods if pod.started is not None), default=ran)
+        return job_life(pods, demands, stops, created=created, over=over, started_by=first)
+    return JobLife(sweep.finish(over), sweep.bound, sweep.started, stops)
+
+
+def _count_changes(
+    pods: Sequence[PodLife], demands: Sequence[Demand], stops: Sequence[Stop], created: int
+) -> dict[int, list[int]]:
+    """Return how the counters change at each moment.
+
+    A moment is twice a time. What ends at the time of its beginning ends a moment later, so that it counts.
+    """
+    changes = {2 * created: [0] * len(_COUNTERS)}
+    stop_times = {uid: stop.at for stop in stops for uid in stop.ended_uids}
+    spans = [(_DEMAND, each.since, LATEST) for each in demands[1:]]
+    if any(pod.ended is not None for pod in pods):
+        for member in members_of(pods):
+            spans += _spans_between_pods(member, stop_times)
+    for pod in pods:
+        spans += _spans_of_pod(pod, _end_of(pod, stop_times))
+    for counter, since, until in spans:
+        first = 2 * (since if since > created else created)
+        if first not in changes:
+            changes[first] = [0] * len(_COUNTERS)
+        changes[first][counter] += 1
+        if until != LATEST:
+            changes.setdefault(max(2 * until, first + 1), [0] * len(_COUNTERS))[counter] -= 1
+    return changes
+
+
+def _end_of(pod: PodLife, stop_times: Mapping[str, int]) -> int:
+    if pod.ended is None:
+        return LATEST
+    ended = min(pod.ended, stop_times.get(pod.uid, LATEST))
+    return max(ended, pod.started or pod.bound or pod.created)
+
+
+def _spans_of_pod(pod: PodLife, end: int) -> Iterator[tuple[int, int, int]]:
+    yield _ACTIVE, pod.created, end
+    if pod.bound is not None:
+        yield _BOUND, pod.bound, end
+    if pod.started is None:
+        return
+    edges = (pod.started, *pod.outages, end)
+    for since, until in zip(edges[::2], edges[1::2], strict=False):
+        if since <= end:
+            yield _RUNNING, since, min(until, end)
+
+
+def _spans_between_pods(
+    member: Sequence[PodLife], stop_times: Mapping[str, int]
+) -> Iterator[tuple[int, int, int]]:
+    for pod, replacement in pairwise(member):
+        if (end := _end_of(pod, stop_times)) < replacement.created:
+            yield _SUCCEEDED if pod.has_succeeded else _VACANT, end, replacement.created
+    if member[-1].has_succeeded:
+        yield _SUCCEEDED, _end_of(member[-1], stop_times), LATEST
+
+
+class _Sweep:
+    """Decides what a job does at each moment, in the order of time."""
+
+    def __init__(self, demands: Sequence[Demand], started_by: int | None) -> None:
+        self.bound: int | None = None
+        self.started: int | None = None
+        self._demands = demands
+        self._started_by = LATEST if started_by is None else started_by
+        self._counts = [0] * len(_COUNTERS)
+        self._most_done = 0
+        """The most Pods that have run or succeeded at once."""
+        self._periods: list[Period] = []
+
+    def add_period(self, at: int, changes: Sequence[int]) -> None:
+        self._counts = [count + change for count, change in zip(self._counts, changes, strict=True)]
+        active, bound, running, succeeded, _, number = self._counts
+        demand = self._demands[number]
+        self._most_done = max(self._most_done, running + succeeded)
+        needed = self._needed_pods(demand)
+        has_nodes = bound + succeeded >= needed
+        has_enough = running + succeeded >= needed
+        if self.started is None and (has_enough or at >= self._started_by):
+            self.started = at
+            has_enough = True
+        if self.bound is None and (has_nodes or has_enough):
+            self.bound = at
+        if has_enough and running:
+            activity = Activity.RUNS
+        else:
+            activity = self._activity_between_runs(demand, has_nodes=has_nodes)
+        if self._periods:
+            self._periods[-1].until = at
+        is_partial = bound > 0 and (bound < active or not has_nodes)
+        self._periods.append(Period(at, LATEST, activity, demand.wanted or active, is_partial))
+
+    def _needed_pods(self, demand: Demand) -> int:
+        """Return how many Pods must run or have succeeded."""
+        active, _, _, succeeded, vacant, _ = self._counts
+        needed = demand.needs or active + vacant + succeeded
+        if self.started is not None:
+            if demand.needs_all:
+                needed += succeeded  # it may have more completions than Pods at once
+            needed = min(needed, self._most_done)
+        return max(needed, 1)
+
+    def _activity_between_runs(self, demand: Demand, *, has_nodes: bool) -> Activity:
+        active, bound, running, *_ = self._counts
+        has_started = self.started is not None
+        if demand.is_scaled_to_zero:
+            return Activity.IDLE
+        if demand.is_paused and has_started:
+            return Activity.SUSPENDED
+        if has_nodes and running < bound:
+            return Activity.STARTS
+        if running < active or demand.is_held or not has_started:
+            return Activity.LACKS_NODES
+        return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
+
+    def finish(self, over: int | None) -> list[Period]:
+        """Return the periods. A job whose lost Pods were never replaced has not waited for them."""
+        periods = self._periods
+        if over is None and self._has_ended_with_its_pods():
+            over = periods[-1].since
+        if over is None:
+            return periods
+        over = max(over, self.started or periods[0].since)
+        periods = [each for each in periods if each.since <= over]
+        periods[-1].until = over
+        for period in reversed(periods):
+            if period.activity is Activity.LACKS_PODS:
+                period.activity = Activity.IDLE
+            elif period.since < period.until and period.activity is not Activity.IDLE:
+                break
+        return [*periods, Period(over, LATEST, Activity.IDLE, 0, is_partial=False)]
+
+    def _has_ended_with_its_pods(self) -> bool:
+        """Whether the job has no Pods, and no object that would make or await further Pods."""
+        demand = self._demands[-1]
+        if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
+            return False
+        return self.bound is not None or not demand.needs

@@ -1,0 +1,139 @@
+"""Fetches what `PodFollower` needs for some Pods from the indexes of a log, and follows these Pods."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cache
+from operator import attrgetter
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.stops import StopCause, StopSign
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log import events as ev
+from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.stops.signs import SubjectSign, signs_in
+from ganger.store.chain import StoredEvent
+from ganger.store.log import EventLog
+from ganger.worker.cluster import Cluster
+
+UNREAD_TYPES: Final = (ev.GroupAttempted.__name__, ev.Advised.__name__)
+"""Large events that change no life."""
+_NODE_VERSIONS: Final = (ev.NodeAdded.__name__, ev.NodeUpdated.__name__)
+
+
+@dataclass
+class FollowedPods:
+    """The lives of some Pods.
+
+    `stages` has the life and its new stage for the position of each event about a Pod. `other_signs` are
+    those about other objects, and about Pods that the events had not shown.
+    """
+
+    follower: PodFollower
+    stages: dict[int, tuple[PodLife, LifeStage]] = field(default_factory=dict)
+    other_signs: list[SubjectSign] = field(default_factory=list)
+
+    @property
+    def lives(self) -> list[PodLife]:
+        return list(self.follower.by_uid.values())
+
+
+def read_events_of(log: EventLog, subjects: Iterable[str], until: int) -> list[ev.Event]:
+    """Return the events about some objects that can change a life, in the order of the log."""
+    return decode_in_order(each for _, each in log.events_with_their_subject(sorted(subjects), until=until))
+
+
+def decode_in_order(events: Iterable[StoredEvent]) -> list[ev.Event]:
+    distinct = {each.position: each for each in events if each.type not in UNREAD_TYPES}
+    return [EVENT_READER.decode_event(each.type, each.line) for _, each in sorted(distinct.items())]
+
+
+def follow_pods(cluster: Cluster, events: Sequence[ev.Event], listed: Iterable[Pod] = ()) -> FollowedPods:
+    """Follow the Pods in `events`, which are in the order of the log.
+
+    `listed` are further Pods of a dump, whose events need not be read.
+    """
+    followed = FollowedPods(PodFollower(cluster.state.observed))
+    for pod in listed:
+        followed.follower.add_stored_pod(pod, cluster.state.at)
+    cut = cluster.log.position_before_start()
+    carried = [each for each in events if each.position <= cut]
+    first_positions: dict[StopSign, int] = {}
+    _follow(followed, carried, first_positions)
+    _complete_from_cut(followed, cluster, carried)
+    _follow(followed, events[len(carried) :], first_positions)
+    return followed
+
+
+def follow_pods_and_their_nodes(
+    cluster: Cluster, events: Sequence[ev.Event], until: int, listed: Sequence[Pod] = ()
+) -> FollowedPods:
+    """Follow Pods as `follow_pods` does, with the changes of nodes that explain their ends."""
+    followed = follow_pods(cluster, events, listed)
+    of_nodes = decode_in_order(_node_events(cluster.log, followed.lives, until))
+    if not of_nodes:
+        return followed
+    return follow_pods(cluster, sorted([*events, *of_nodes], key=attrgetter("position")), listed)
+
+
+def pod_subjects_in(events: Iterable[ev.Event]) -> set[str]:
+    subjects = (subject for event in events for subject in ev.subjects_of_event(event.payload))
+    return {subject for subject in subjects if subject.startswith(f"{POD.name}/")}
+
+
+def _follow(followed: FollowedPods, events: Iterable[ev.Event], first_positions: dict[StopSign, int]) -> None:
+    follower = followed.follower
+    for event in events:
+        if (life := follower.apply(event)) is not None:
+            followed.stages[event.position] = life, life.stage
+        for subject, uid, found in signs_in(event):
+            sign = replace(found, position=first_positions.setdefault(found, event.position))
+            kind, _, key = subject.partition("/")
+            if kind != POD.name or follower.add_sign(key, uid, sign) is None:
+                followed.other_signs.append((subject, uid, sign))
+
+
+def _complete_from_cut(followed: FollowedPods, cluster: Cluster, carried: Sequence[ev.Event]) -> None:
+    """Add what the first State of a pruned log knows. Of the time before, the log has only some events."""
+    keys = sorted(subject.partition("/")[2] for subject in pod_subjects_in(carried))
+    if not keys:
+        return
+    state = cluster.state_at(cluster.log.position_before_start())
+    troubles = state.read_objects.get(POD_STATUS.name, {})
+    for pod in filter(None, map(state.pods.get, keys)):
+        life = followed.follower.add_stored_pod(pod, state.at)
+        followed.stages.setdefault(pod.manifest, (life, life.stage))
+        if pod.key in troubles:
+            followed.follower.read_containers(pod.key, troubles[pod.key].manifest["status"])
+
+
+def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
+    """Yield the versions of each Pod's node at its eviction or loss, and just after that."""
+    position_at = cache(log.position_at)
+    questions = set()
+    for life in (each for each in lives if each.node):
+        for sign in life.signs:
+            if sign.cause in (StopCause.EVICTED, StopCause.NODE_LOST):
+                questions.add((sign.position, life.node))
+            if sign.cause is StopCause.NODE_LOST and life.ended is None:
+                questions.add((until, life.node))
+        if life.eviction_seen is not None:
+            questions.add((min(position_at(life.eviction_seen + LOG_DELAY_US), until), life.node))
+    # Going backwards reads each node's history only once.
+    read_back_to: dict[str, int] = {}
+    for position, node in sorted(questions, reverse=True):
+        if read_back_to.get(node, until + 1) <= position:
+            continue
+        read_back_to[node] = 0
+        for stored in log.history(f"Node/{node}", until=position, newest_first=True):
+            if stored.type == ev.NodeDeleted.__name__:
+                yield stored
+            elif stored.type in _NODE_VERSIONS and b'"object"' in stored.line:
+                yield stored
+                read_back_to[node] = stored.position
+                break
