@@ -286,7 +286,10 @@ class PodFollower:
 
     def _on_deleted(self, deleted: ev.PodDeleted) -> PodLife | None:
         life = self.present.pop(deleted.key, None)
-        if life is not None and life.stage <= LifeStage.LEAVING:
+        if life is None:
+            return None
+        life.removed = self.seen.at
+        if life.stage <= LifeStage.LEAVING:
             life.end(_end_time(life, self.seen.at), was_deleted=True)
             life.left = self.seen.at if life.node else None
             life.stage = LifeStage.OVER
@@ -314,6 +317,7 @@ class PodFollower:
     def _on_evicted(self, evicted: ev.PodEvicted) -> PodLife | None:
         if (life := self.present.get(evicted.pod)) is not None:
             life.disrupted = evicted.at
+            life.was_released = evicted.released
             if not evicted.released:
                 life.preempted = self.seen.log_or_object_time(evicted.at)
             _begin_deletion(life, evicted.at)
@@ -467,6 +471,7 @@ def _spare(life: PodLife) -> None:
 
 def _withdraw_disruption(life: PodLife) -> None:
     life.disrupted = life.preempted = None
+    life.was_released = False
     if life.ended is None:
         life.signs = tuple(sign for sign in life.signs if sign.cause in FAILURES)
         life.eviction_seen = life.node_lost = None

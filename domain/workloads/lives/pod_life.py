@@ -74,6 +74,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """When its deletion began, or when it failed or succeeded: the first of these."""
     left: int | None = None
     """When it gave back its room. None also if it was first seen after its end, without a `finishedAt`."""
+    removed: int | None = None
+    """When the log saw that its object was gone."""
 
     was_deleted: bool = False
     """Whether a deletion ended it."""
@@ -90,6 +92,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """Since when it has the condition DisruptionTarget."""
     preempted: int | None = None
     """When a scheduler chose it as a victim."""
+    was_released: bool = False
+    """Whether ganger has evicted it because its gang stayed below its minimum."""
     eviction_seen: int | None = None
     """When the log first saw an eviction whose cause only the node shows."""
     was_cordoned: bool = False
