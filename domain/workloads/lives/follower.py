@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.findings.stops import FAILURES, StopCause, StopSign
+from ganger.domain.findings.stops import FAILURES, StopCause, StopDetail, StopSign
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
@@ -21,7 +21,6 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife, SeenTime
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.disruptions import TAINTED
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
@@ -131,7 +130,9 @@ class PodFollower:
         if life is None:
             return None
         node = self.nodes.get(life.node, _NO_TROUBLE)
-        if life.eviction_seen is None and (sign.cause is StopCause.EVICTED or sign.detail == TAINTED):
+        if life.eviction_seen is None and (
+            sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT
+        ):
             life.eviction_seen = self.seen.at
             self._evicted[life.uid] = life
             _explain_eviction(life, node)
