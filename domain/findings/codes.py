@@ -114,6 +114,7 @@ class Code:
     STARTUP_LEADER_ENDED: Final = "startup.leaderEnded"
     STARTUP_NODE_GONE: Final = "startup.nodeGone"
     STARTUP_NODE_NOT_READY: Final = "startup.nodeNotReady"
+    STARTUP_NODE_REBOOTED: Final = "startup.nodeRebooted"
     STARTUP_RUNTIME_FAILED: Final = "startup.runtimeFailed"
 
 

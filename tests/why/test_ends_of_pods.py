@@ -8,9 +8,9 @@ from random import Random
 import pytest
 
 from support.commands.cli_world import Ganger
-from support.stopped_jobs.cluster import START_S, PlayedCluster, timestamp
-from support.stopped_jobs.disruptions import silence_node
-from support.stopped_jobs.jobs import BatchJob
+from support.stopped_jobs.cluster import START_S, PlayedCluster, name_of, timestamp
+from support.stopped_jobs.disruptions import crash, silence_node
+from support.stopped_jobs.jobs import BatchJob, PlayedJob
 from support.stores.empty_store import open_new_store
 
 
@@ -148,7 +148,9 @@ def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cu
     job = Pair(cluster, "train")
     cluster.wait(120)
     end(cluster, job.pods[0])
-    for told in (*answers(ask), ask("why", f"pod/{job.pods[0]['metadata']['name']}")):
+    for told in answers(ask, f"pod/{name_of(job.pods[0])}"):
+        assert cure in told.partition("Would help")[2]
+    for told in answers(ask):
         assert words in told
         assert "crashed" not in told
     cluster.delete_pod(job.pods[1])
@@ -156,3 +158,123 @@ def test_an_end_that_fails_the_job_leads_the_answer(cluster, ask, end, words, cu
     for told in answers(ask):
         assert words in told.partition(" Stopped ")[0]
         assert cure in told.partition("Would help")[2]
+
+
+@pytest.mark.slow
+def test_an_exit_and_the_restart_of_all_containers_are_one_stop(cluster, ask):
+    job = Pair(cluster, "train")
+    pod = job.pods[0]
+    for _ in range(3):
+        cluster.wait(1200)
+        (container,) = pod["status"]["containerStatuses"]
+        times = container["state"]["running"] | {"finishedAt": timestamp(cluster.now)}
+        container["state"] = {"terminated": {"exitCode": 42, "reason": "Error", **times}}
+        cluster.update(pod)
+        cluster.wait(5)
+        restart_all(cluster, pod)
+    recorded, dumped = answers(ask)
+    assert "Stopped 3 times" in recorded
+    assert "Stopped at least 3 times" in dumped
+    assert "137" not in dumped
+    assert reported_stops(ask) == {"containerFailed": 3}
+
+
+class VolcanoJob(PlayedJob):
+    def __init__(self, cluster, **policy):
+        self.policy = policy
+        super().__init__(cluster, "train")
+        self.enter("Running")
+        cluster.wait(1200)
+
+    def create_objects(self):
+        tasks = [{"name": "w", "replicas": self.size, "template": self.template}]
+        spec = {"maxRetry": 2, "policies": [self.policy], "tasks": tasks}
+        return self.cluster.create("Job", self.name, api="batch.volcano.sh/v1alpha1", spec=spec, status={})
+
+    def create_member(self, index):
+        labels = {"volcano.sh/job-name": self.name, "volcano.sh/task-spec": "w"}
+        return self.create_pod(f"train-w-{index}", self.manifest, labels)
+
+    def enter(self, phase):
+        status = self.manifest["status"]
+        status.setdefault("conditions", []).append({"status": phase})
+        status["retryCount"] = status.get("retryCount", 0) + (phase == "Restarting")
+        status["state"] = {"phase": phase, "lastTransitionTime": timestamp(self.cluster.now)}
+        self.cluster.update(self.manifest)
+
+    def execute(self, action, phase):
+        message = f"Start to execute action {action} "
+        self.cluster.emit(self.manifest, "vc-controller-manager", "ExecuteAction", message)
+        for pod in self.pods.values():
+            if phase == "Restarting" or pod["status"]["phase"] == "Running":
+                self.cluster.delete_pod(pod)
+        self.pods = {}
+        self.enter(phase)
+
+    def run_again(self):
+        self.start(delay=10)
+        self.enter("Running")
+        self.cluster.wait(1200)
+
+
+preempt = partial(evict_by_volcano, "preempt")
+
+
+@pytest.mark.slow(one_in=4)
+@pytest.mark.parametrize(
+    ("end", "trigger", "action", "phase", "words"),
+    [
+        (
+            preempt,
+            {"event": "PodFailed"},
+            "TerminateJob",
+            "Terminated",
+            "RestartJob in place of TerminateJob for PodFailed",
+        ),
+        (
+            preempt,
+            {"events": ["PodEvicted"]},
+            "AbortJob",
+            "Aborted",
+            "RestartJob in place of AbortJob for PodEvicted",
+        ),
+        (crash, {"event": "*"}, "TerminateJob", "Terminated", "its policy is TerminateJob for any event"),
+        (crash, {"exitCode": 99}, "AbortJob", "Aborted", "a command or its policy did that"),
+    ],
+)
+def test_the_policy_that_ended_a_volcano_job_is_named(cluster, ask, end, trigger, action, phase, words):
+    job = VolcanoJob(cluster, action=action, **trigger)
+    end(cluster, job.pods[0])
+    job.execute(action, phase)
+    for told in answers(ask, "vcjob/train"):
+        assert words in told
+        assert ("RestartJob" in told) == (end is preempt)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("end", "cause"), [(preempt, "preemptedByScheduler"), (crash, "containerFailed")])
+def test_a_volcano_job_fails_at_its_max_retry(cluster, ask, end, cause):
+    job = VolcanoJob(cluster, event="PodFailed", action="RestartJob")
+    end(cluster, job.pods[0])
+    job.execute("RestartJob", "Restarting")
+    job.run_again()
+    end(cluster, job.pods[0])
+    job.execute("RestartJob", "Restarting")
+    job.enter("Failed")
+    for told in answers(ask, "vcjob/train"):
+        assert "has used up its retries" in told.partition(" Pods ")[0]
+        assert "a higher spec.maxRetry" in told
+        assert "twice" in told.partition(" Stopped ")[2]
+    assert "maxRetry" in ask("history", "vcjob/train", "--story")
+    assert reported_stops(ask) == {cause: 2}
+
+
+@pytest.mark.slow
+def test_the_resumption_of_a_volcano_job_is_no_stop(cluster, ask):
+    job = VolcanoJob(cluster, event="PodFailed", action="RestartJob")
+    job.execute("AbortJob", "Aborted")
+    job.execute("ResumeJob", "Restarting")
+    job.run_again()
+    for told in answers(ask, "vcjob/train"):
+        assert "has started" in told
+        assert "Stopped" not in told

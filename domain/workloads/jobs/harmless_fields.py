@@ -230,7 +230,7 @@ SPECS: Final[Mapping[str, Fields]] = {
         volumes=_VOLUME_WITHOUT_CLAIM,
     ),
     "Job.batch.volcano.sh": fields(
-        "maxRetry minSuccess policies queue runningEstimate ttlSecondsAfterFinished",
+        "minSuccess policies queue runningEstimate ttlSecondsAfterFinished",
         networkTopology=_NETWORK_TOPOLOGY,
         plugins=fields("env hcclrank mpi pytorch ray ssh svc tensorflow"),
         tasks=fields("maxRetry policies", dependsOn=fields("iteration")),

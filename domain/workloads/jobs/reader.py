@@ -137,6 +137,14 @@ class RollingUpdateLimits(NamedTuple):
     unavailable: int
 
 
+class LifecyclePolicy(NamedTuple):
+    """What Volcano does with a Job after an `event`, or after a Pod has failed with an `exit_code`."""
+
+    action: str
+    event: str = ""
+    exit_code: int = 0
+
+
 class JobFacts(NamedTuple):
     """A job's Pod roles, minimum and status, parsed from its object, in one form for all kinds.
 
@@ -163,6 +171,8 @@ class JobFacts(NamedTuple):
     - `evictions_survived`: with more evicted Pods, the job fails for good; None if no such limit is known.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
     - `adds_ports`: whether its operator adds container ports, which `hostNetwork` turns into host ports.
+    - `ending_policies`: the policies whose action leads to the phase in `failed`.
+    - `used_retries`: the number of its restarts, if it has failed because they reached their limit.
     """
 
     roles: tuple[PodRole, ...]
@@ -192,6 +202,8 @@ class JobFacts(NamedTuple):
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
     adds_ports: bool = False
+    ending_policies: tuple[LifecyclePolicy, ...] = ()
+    used_retries: int = 0
 
     def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (

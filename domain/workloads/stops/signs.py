@@ -257,6 +257,10 @@ def _spark_signs(status: ManifestSection, _: int) -> Iterator[StopSign]:
     return _restart_counter(status.number("executionAttempts", 0) - 1)
 
 
+def _volcano_signs(status: ManifestSection, _: int) -> Iterator[StopSign]:
+    return _restart_counter(status.number("retryCount", 0) - status.number("resumeCount", 0))
+
+
 def _restart_counter(restarts: int) -> Iterator[StopSign]:
     if restarts > 0:
         yield StopSign(at=0, cause=StopCause.RESTARTED_BY_OPERATOR, count=restarts, is_counter=True)
@@ -270,6 +274,7 @@ def _kubeflow_signs(status: ManifestSection, _: int) -> Iterator[StopSign]:
 _STATUS_READERS: Final[Mapping[str, tuple[bytes, _StatusReader]]] = {
     POD_STATUS.name: (b'"status"', _pod_signs),
     KUEUE_WORKLOAD.name: (b"vict", _workload_signs),  # in `Evicted` and `evictions`
+    "Job.batch.volcano.sh": (b'"retryCount"', _volcano_signs),
     "JobSet.jobset.x-k8s.io": (b'"restarts"', _job_set_signs),
     "SparkApplication.sparkoperator.k8s.io": (b'"executionAttempts"', _spark_signs),
     **{

@@ -29,6 +29,7 @@ _CAUSES_BY_CODE: Final[dict[str, tuple[StopCause, ...]]] = {
     Code.STARTUP_EVICTED: (StopCause.EVICTED_BY_KUBELET,),
     Code.STARTUP_NODE_GONE: (StopCause.NODE_LOST,),
     Code.STARTUP_NODE_NOT_READY: (StopCause.NODE_LOST,),
+    Code.STARTUP_NODE_REBOOTED: (StopCause.NODE_LOST,),
 }
 """The findings that describe a stop whose Pod is still there, and give its cure."""
 

@@ -2,16 +2,31 @@
 
 import re
 import shlex
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from itertools import pairwise
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import ManifestSection, name_spec_and_status
-from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts, JobReader, LifecyclePolicy, PodRole
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.trimming.declaration import FieldContent, ReadKind, fields
 
 _PLUGINS_WITH_PORTS: Final = ("mpi", "pytorch", "ray")
+_POLICIES: Final = fields("action event events exitCode")
+_DEFAULT_MAX_RETRY: Final = 3
+_ABORTED: Final = ("Aborting", "Aborted")
+_TERMINATED: Final = ("Terminating", "Terminated")
+
+
+def _with_resume_count(status: dict[str, Any]) -> dict[str, Any]:
+    """Add `resumeCount`, since `retryCount` also counts resumptions. The conditions are too many to store."""
+    conditions = status.get("conditions")
+    if not isinstance(conditions, list):
+        return status
+    phases = (each.get("status") for each in conditions if isinstance(each, dict))
+    resumes = sum(before in _ABORTED and after == "Restarting" for before, after in pairwise(phases))
+    return status | {"resumeCount": resumes} if resumes else status
 
 
 class VolcanoJobReader(JobReader):
@@ -26,18 +41,24 @@ class VolcanoJobReader(JobReader):
             ),
             fields(
                 spec=fields(
-                    "minAvailable",
+                    "maxRetry minAvailable",
                     "schedulerName priorityClassName",
                     plugins=dict.fromkeys(_PLUGINS_WITH_PORTS, fields()),
+                    policies=_POLICIES,
                     tasks=fields(
                         "replicas minAvailable",
                         "name",
                         dependsOn=fields(names="name"),
+                        policies=_POLICIES,
                         template=FieldContent.POD_TEMPLATE,
                     ),
                 ),
-                status=fields(state=fields("phase reason lastTransitionTime", message=FieldContent.TEXT)),
+                status=fields(
+                    "resumeCount retryCount",
+                    state=fields("phase reason lastTransitionTime", message=FieldContent.TEXT),
+                ),
             ),
+            narrow_status=_with_resume_count,
         ),
     )
     controller = "vc-controller-manager"
@@ -66,14 +87,48 @@ class VolcanoJobReader(JobReader):
             roles,
             spec.number("minAvailable", 0) or minimum,
             succeeded=state_report if phase in ("Completing", "Completed") else None,
-            failed=state_report
-            if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed")
-            else None,
+            failed=state_report if phase in (*_ABORTED, *_TERMINATED, "Failed") else None,
             order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
-            resume=resume if phase in ("Aborting", "Aborted") else "",
+            resume=resume if phase in _ABORTED else "",
             adds_ports=any(each in spec.at("plugins").fields for each in _PLUGINS_WITH_PORTS),
+            ending_policies=_ending_policies(spec, status),
+            used_retries=_used_retries(spec, status),
         )
+
+
+def _used_retries(spec: ManifestSection, status: ManifestSection) -> int:
+    """Return `retryCount` if the Job has failed for reaching `maxRetry`; else 0."""
+    retries = status.number("retryCount", 0)
+    limit = spec.number("maxRetry", 0) or _DEFAULT_MAX_RETRY
+    return retries if status.at("state").text("phase") == "Failed" and retries >= limit else 0
+
+
+def _ending_policies(spec: ManifestSection, status: ManifestSection) -> tuple[LifecyclePolicy, ...]:
+    phase = status.at("state").text("phase")
+    if phase in _ABORTED:
+        verb = "Abort"
+    elif phase in _TERMINATED:
+        verb = "Terminate"
+    elif _used_retries(spec, status):
+        verb = "Restart"
+    else:
+        return ()
+    policies = (policy for owner in (*spec.items_of("tasks"), spec) for policy in _policies_of(owner))
+    return tuple(dict.fromkeys(policy for policy in policies if policy.action.startswith(verb)))
+
+
+def _policies_of(owner: ManifestSection) -> Iterator[LifecyclePolicy]:
+    """Yield a policy for each event and exit code in the `policies` of a Job's spec or of a task."""
+    for policy in owner.items_of("policies"):
+        events = policy.fields.get("events") or []
+        if not (isinstance(events, list) and all(isinstance(each, str) for each in events)):
+            raise policy.invalid_value_error("events", "must be a list of strings")
+        for event in filter(None, (policy.text("event"), *events)):
+            yield LifecyclePolicy(policy.text("action"), event)
+        # Volcano also accepts a negative code, which `number` refuses.
+        if isinstance(code := policy.fields.get("exitCode"), int) and code:
+            yield LifecyclePolicy(policy.text("action"), exit_code=code)
 
 
 def _task_role(name: str, spec: ManifestSection, task: ManifestSection, index: int) -> PodRole:

@@ -56,6 +56,11 @@ def pod_limit_cure(stop: Stop | StopSign) -> Remedy:
     return _cure(Fix.FIX_TEMPLATE, f"raise {describe_detail(stop)}, or write to a persistent volume")
 
 
+def reboot_cure(node: str) -> Remedy:
+    text = f"ask your administrator why node {node} rebooted, and save checkpoints"
+    return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", node))
+
+
 def restart_rule_cure() -> Remedy:
     text = "find out which container exits with a code in its restartPolicyRules, and why"
     return _cure(Fix.READ_LOGS, text)
@@ -113,8 +118,7 @@ def _against_eviction(case: Case, stop: Stop) -> Remedy:
 
 def _against_lost_node(case: Case, stop: Stop) -> Remedy:
     if stop.detail == StopDetail.REBOOT:
-        text = f"ask your administrator why node {stop.node} rebooted, and save checkpoints"
-        return _cure(Fix.REPAIR_NODE, text, kubectl("describe", "node", stop.node))
+        return reboot_cure(stop.node)
     return _cure(Fix.USE_OTHER_NODES, "avoid spot nodes and other short-lived nodes, or save checkpoints")
 
 

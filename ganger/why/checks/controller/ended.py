@@ -22,6 +22,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.node_health import stuck_pod_remedies
+from ganger.why.checks.controller.volcano_policies import with_volcano_policy
 from ganger.why.trial.setbacks import is_termination_overdue
 
 _IGNORE_DISRUPTIONS: Final = (
@@ -74,11 +75,11 @@ class JobEndedCheck(Check):
                 if top is not None and top.restarts and not top.has_ended:
                     yield _restarting_finding(case, part)
                 elif part.facts.resume:
-                    yield _aborted_finding(part, part.facts, said)
+                    yield with_volcano_policy(case, part, _aborted_finding(part, part.facts, said))
                 elif said.reason == "DeadlineExceeded":
                     yield _deadline_exceeded_finding(case, part, part.facts, said)
                 else:
-                    yield _failed_finding(case, part, said)
+                    yield with_volcano_policy(case, part, _failed_finding(case, part, said))
                 return
         if len(job.bound) < (job.needed or 0):
             for part, facts in unfinished_job_objects(case):

@@ -12,7 +12,7 @@ from ganger.domain.workloads.reporters.disruptions import parse_pod_reason
 from ganger.why.case.case import Case
 from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
-from ganger.why.checks.common.stop_cures import pod_limit_cure
+from ganger.why.checks.common.stop_cures import pod_limit_cure, reboot_cure
 from ganger.why.checks.started import runs_on_lost_node
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
@@ -46,7 +46,7 @@ class RejectedByKubeletCheck(StartupCheck):
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if not kubelet.is_pod_rejected(stuck.status):
-            return self._eviction_fault(stuck) if stuck.status.get("reason") == "Evicted" else None
+            return self._eviction_fault(stuck) if _was_evicted(case, stuck) else None
         reason = stuck.status.get("reason") or "no reason"
         meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
         if resource := kubelet.parse_exhausted_resource(reason):
@@ -83,13 +83,28 @@ class RejectedByKubeletCheck(StartupCheck):
         remedy = untested_remedy(
             Fix.FIX_TEMPLATE, "request more of the resource that the kubelet names, or use less of it"
         )
-        said = stuck.quote_kubelet("Evicted", stuck.status.get("message") or "")
+        said = stuck.quote_kubelet(stuck.status["reason"], stuck.status.get("message") or "")
         if said and (sign := parse_pod_reason(said)) and sign.detail in POD_LIMITS:
             why = f"it exceeded {describe_detail(sign)}"
             remedy = (pod_limit_cure(sign),)
         return PodFault(
             self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True, names_pods=True
         )
+
+
+def _was_evicted(case: Case, stuck: StuckPod) -> bool:
+    reason = stuck.status.get("reason")
+    return reason == "Evicted" or (reason == kubelet.DEADLINE_EXCEEDED and _is_about_pods_alone(case))
+
+
+def _is_about_pods_alone(case: Case) -> bool:
+    """Whether the question has no job whose failure or next wait would tell the stop."""
+    return case.ref.kind == "Pod" or not any(part.facts for part in case.job.parts)
+
+
+def _has_failed_by_reboot(stuck: StuckPod) -> bool:
+    exits = (each.failure for each in stuck.container_reports if each.failure)
+    return stuck.pod.terminal and any(each.is_reboot for each in exits)
 
 
 def _template_sets_node_name(case: Case, node: str) -> bool:
@@ -102,12 +117,22 @@ class LostNodeCheck(StartupCheck):
 
     - `startup.nodeNotReady`: The Pod's node is not ready, or is unreachable.
     - `startup.nodeGone`: The Pod's node is not among the Nodes that were read.
+    - `startup.nodeRebooted`: A Pod has failed because its node rebooted. For a job, the stop says so.
     """
 
-    codes = (Code.STARTUP_NODE_NOT_READY, Code.STARTUP_NODE_GONE)
+    codes = (Code.STARTUP_NODE_NOT_READY, Code.STARTUP_NODE_GONE, Code.STARTUP_NODE_REBOOTED)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         state, node = case.state, str(stuck.pod.node)
+        if _has_failed_by_reboot(stuck) and _is_about_pods_alone(case):
+            why = "its containers were gone when the container runtime started again"
+            return PodFault(
+                self.codes[2],
+                "ran on a node that rebooted",
+                ((why,),),
+                (reboot_cure(node),),
+                names_nodes=True,
+            )
         was_running = runs_on_lost_node(case, stuck.pod)
         if not was_running and (stuck.pod.phase not in ("Pending", "Unknown") or not state.node_records):
             return None

@@ -252,6 +252,7 @@ def test_the_last_status_of_a_pod(status, stops):
     ("kind", "status", "dated", "undated"),
     [
         ("JobSet.jobset.x-k8s.io", {"restarts": 3}, 0, {"restartedByOperator": 3}),
+        ("Job.batch.volcano.sh", {"retryCount": 3, "resumeCount": 1}, 0, {"restartedByOperator": 2}),
         ("JobSet.jobset.x-k8s.io", {"restarts": "many"}, 0, {}),
         ("SparkApplication.sparkoperator.k8s.io", {"executionAttempts": 1}, 0, {}),
         ("Workload.kueue.x-k8s.io", {"conditions": [condition("Requeued", "Preempted")]}, 1, {}),
