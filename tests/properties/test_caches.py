@@ -11,43 +11,34 @@ from random import Random
 
 import pytest
 from msgspec.structs import replace
-from sqlalchemy import event, func, insert, select
+from sqlalchemy import event, func, select
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.history.timeline import build_timeline
 from ganger.replay.exporting.retention import prune
-from ganger.report import cache_fold, caches
+from ganger.report import caches
 from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
 from ganger.report.projection import build_projection
 from ganger.report.report import build_report
 from ganger.store import tables
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.worker import folded_log, past_totals
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import DATA
 from support.stopped_jobs.cluster import PlayedCluster
 from support.stopped_jobs.script import KINDS, play
+from support.stores.caching import CACHE_INTERVAL, copy_without_caches, make_caches_dense
 from support.stores.empty_store import open_new_store
 from support.stores.restoring import backed_up
 from support.suite.rounds import rounds
 
-LOG_TABLES = ("streams", "events", "objects", "subjects", "beginnings", "origins")
-CACHE_INTERVAL = 20
-"""Events between two snapshots or checkpoints, so that a short log has many."""
-
 
 @pytest.fixture(autouse=True)
 def dense_caches(monkeypatch):
-    monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", CACHE_INTERVAL)
-    monkeypatch.setattr(folded_log, "WAYPOINT_EVERY", CACHE_INTERVAL)
-    monkeypatch.setattr(cache_fold, "CHECKPOINT_EVENTS", CACHE_INTERVAL)
-    monkeypatch.setattr(cache_fold, "BLOCK_JOBS", 2)
-    monkeypatch.setattr(caches, "MAX_LAG_EVENTS", CACHE_INTERVAL // 2)
-    monkeypatch.setattr(past_totals, "MIN_EVENTS_PER_SAMPLE", 1)
+    make_caches_dense(monkeypatch)
 
 
 def stopped_jobs(path, random):
@@ -177,17 +168,6 @@ def assert_answers_need_no_caches(installation, path, random):
         cluster.clock.advance_to(now)
         for question, answer in answers(cluster, Random(seed)).items():
             assert answer == expected[question], question
-
-
-def copy_without_caches(store, path):
-    with (
-        closing(open_new_store(path)) as copy,
-        store.read_transaction() as source,
-        copy.write_transaction() as target,
-    ):
-        for table in (tables.metadata.tables[name] for name in LOG_TABLES):
-            if rows := source.execute(select(table)).mappings().all():
-                target.execute(insert(table), list(map(dict, rows)))
 
 
 def report_of(cluster, since):

@@ -37,7 +37,7 @@ def seconds_of(time):
 class PlayedCluster:
     """The objects of a cluster. A recorder writes each change into `store`. Times are in seconds."""
 
-    def __init__(self, store, random):
+    def __init__(self, store, random, node_count=NODE_COUNT):
         self.random = random
         self.now = START_S
         self._clock = VirtualClock(self.now * SECOND)
@@ -45,18 +45,21 @@ class PlayedCluster:
         self._objects = {}
         self._unwritten = []
         self.nodes = {}
-        for _ in range(NODE_COUNT):
+        for _ in range(node_count):
             self.add_node()
 
     def wait(self, seconds):
         """Record the changes so far, and let time pass. Old Events expire."""
-        self._writer.write(self._unwritten, {})
-        self._unwritten = []
+        self._record_changes()
         self.now += seconds
         self._clock.advance_to(self.now * SECOND)
         for event in self._objects_of("Event"):
             if event["lastTimestamp"] < timestamp(self.now - EVENT_LIFE_S):
                 self.remove(event)
+
+    def _record_changes(self):
+        self._writer.write(self._unwritten, {})
+        self._unwritten = []
 
     def dump(self):
         """Return what `kubectl get` prints now."""
@@ -140,12 +143,17 @@ class PlayedCluster:
         running = [each for each in self._objects_of("Pod") if each["status"]["phase"] == "Running"]
         used = {each["spec"]["nodeName"] for each in running}
         untainted = [name for name, each in self.nodes.items() if not each["spec"].get("taints")]
-        node = self.random.choice([name for name in untainted if name not in used])
+        self.bind_pod(pod, self.random.choice([name for name in untainted if name not in used]))
+        self.run_pod(pod)
+
+    def bind_pod(self, pod, node):
         self.stage_condition(pod, "PodScheduled", True)
         self.update(pod, spec={"nodeName": node})
         message = f"Successfully assigned team/{name_of(pod)} to {node}"
         self.emit(pod, "default-scheduler", "Scheduled", message)
         pod["status"]["startTime"] = timestamp(self.now)
+
+    def run_pod(self, pod):
         self._run_container(pod, restartCount=0)
 
     def _run_container(self, pod, **past):

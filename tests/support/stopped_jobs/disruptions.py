@@ -7,6 +7,12 @@ from support.stopped_jobs.cluster import name_of, uid_of
 def preempt(cluster, pod):
     spec = spec_of({"cpu": "8"}, priority=100)
     preemptor = cluster.create("Pod", f"hot-{cluster.now}", spec=spec, status={"phase": "Pending"})
+    mark_as_victim(cluster, pod, preemptor)
+    cluster.delete_pod(pod, is_slow=True)
+    cluster.remove(preemptor)
+
+
+def mark_as_victim(cluster, pod, preemptor):
     node = pod["spec"]["nodeName"]
     message = "default-scheduler: preempting to accommodate a higher priority pod"
     cluster.set_condition(pod, "DisruptionTarget", True, "PreemptionByScheduler", message)
@@ -14,13 +20,15 @@ def preempt(cluster, pod):
         pod, "default-scheduler", "Preempted", f"Preempted by pod {uid_of(preemptor)} on node {node}"
     )
     cluster.update(preemptor, status={"nominatedNodeName": node})
-    cluster.delete_pod(pod, is_slow=True)
-    cluster.remove(preemptor)
 
 
 def evict(cluster, pod):
-    cluster.set_condition(pod, "DisruptionTarget", True, "EvictionByEvictionAPI", "Eviction API: evicting")
+    mark_as_evicted(cluster, pod)
     cluster.delete_pod(pod, is_slow=True)
+
+
+def mark_as_evicted(cluster, pod):
+    cluster.set_condition(pod, "DisruptionTarget", True, "EvictionByEvictionAPI", "Eviction API: evicting")
 
 
 def drain(cluster, pod):

@@ -58,7 +58,9 @@ class PlayedJob:
 
     def create_pod(self, name, owner, labels):
         pending = {"phase": "Pending"}
-        return self.cluster.create("Pod", name, owner=owner, labels=labels, status=pending, **self.template)
+        labels = labels | self.template.get("metadata", {}).get("labels", {})
+        spec = self.template["spec"]
+        return self.cluster.create("Pod", name, owner=owner, labels=labels, status=pending, spec=spec)
 
     def note_stop(self, cause, first_pods):
         nodes = {name_of(each): each["spec"]["nodeName"] for each in first_pods}
@@ -104,10 +106,9 @@ class BatchJob(PlayedJob):
         return self.create_job(self.name)
 
     def create_job(self, name, **metadata):
-        status = {"startTime": timestamp(self.cluster.now)}
-        self.job = self.cluster.create(
-            "Job", name, api="batch/v1", spec=self.job_spec(), status=status, **metadata
-        )
+        spec = self.job_spec()
+        status = {} if spec.get("suspend") else {"startTime": timestamp(self.cluster.now)}
+        self.job = self.cluster.create("Job", name, api="batch/v1", spec=spec, status=status, **metadata)
         return self.job
 
     def create_member(self, index):
@@ -126,12 +127,19 @@ class BatchJob(PlayedJob):
     def count_failure(self):
         self.cluster.update(self.job, status={"failed": self.job["status"].get("failed", 0) + 1})
 
+    def resume(self):
+        self.cluster.update(self.job, spec={"suspend": False})
+        self.cluster.set_condition(self.job, "Suspended", False, "JobResumed", "Job resumed")
+
     def finish(self):
         """Let the members succeed, one after the other."""
         for count, pod in enumerate(self.pods.values(), 1):
             self.cluster.wait(60)
             self.cluster.end_pod(pod, 0, "Completed")
             self.cluster.update(self.job, status={"succeeded": count})
+        self.mark_complete()
+
+    def mark_complete(self):
         self.cluster.set_condition(self.job, "Complete", True, "CompletionsReached")
 
 
@@ -199,8 +207,8 @@ class JobSet(BatchJob):
         self.cluster.remove(self.job)
         self._create_child(self.manifest)
 
-    def finish(self):
-        super().finish()
+    def mark_complete(self):
+        super().mark_complete()
         self.cluster.set_condition(self.manifest, "Completed", True, "AllJobsCompleted")
 
     def delete(self):
@@ -208,26 +216,37 @@ class JobSet(BatchJob):
         self.cluster.remove(self.job)
 
 
-def create_queue(cluster):
+def create_queue(cluster, gpus=800):
     """Create the queue of each QueuedJob."""
-    flavor = {"name": "gpu", "resources": [{"name": "nvidia.com/gpu", "nominalQuota": "800"}]}
+    flavor = {"name": "gpu", "resources": [{"name": "nvidia.com/gpu", "nominalQuota": str(gpus)}]}
     spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": [*GPUS], "flavors": [flavor]}]}
     cluster.create("ResourceFlavor", "gpu", api=KUEUE, namespace="")
     cluster.create("ClusterQueue", "all", api=KUEUE, namespace="", spec=spec)
     cluster.create("LocalQueue", "main", api=KUEUE, spec={"clusterQueue": "all"})
 
 
+def preemption_message(workload, preemptor):
+    return (
+        f"Preempted to accommodate a workload (UID: {uid_of(workload)}, JobUID: {uid_of(preemptor)})"
+        " due to prioritization in the ClusterQueue"
+    )
+
+
 class QueuedJob(BatchJob):
     """A Job that Kueue admits and evicts."""
 
     def create_objects(self):
+        job = self._create_job_and_workload()
+        self._admit()
+        return job
+
+    def _create_job_and_workload(self):
         job = self.create_job(self.name, labels={"kueue.x-k8s.io/queue-name": "main"})
         pod_set = {"name": "main", "count": self.size, "template": self.template}
         spec = {"active": True, "queueName": "main", "podSets": [pod_set]}
         name = f"job-{self.name}-{uid_of(job)[:5]}"
         self.workload = self.cluster.create("Workload", name, api=KUEUE, owner=job, spec=spec)
         self._evictions = {}
-        self._admit()
         return job
 
     def _admit(self):
@@ -253,11 +272,7 @@ class QueuedJob(BatchJob):
             "Workload", f"job-hot-{entry.at}", api=KUEUE, owner=preemptor, spec=self.workload["spec"]
         )
         entry.preemptor = f"Job/team/{name_of(preemptor)}"
-        message = (
-            f"Preempted to accommodate a workload (UID: {uid_of(workload)}, JobUID: {uid_of(preemptor)})"
-            " due to prioritization in the ClusterQueue"
-        )
-        self._evict(entry, "Preempted", message)
+        self._evict(entry, "Preempted", preemption_message(workload, preemptor))
         self.cluster.remove(preemptor)
         self.cluster.remove(workload)
 
@@ -267,6 +282,17 @@ class QueuedJob(BatchJob):
 
     def _evict(self, entry, reason, message):
         """Take the quota back, and admit the job again after a wait."""
+        self._take_quota(reason, message)
+        entry.waited = self.draw_wait()
+        self.cluster.wait(entry.waited)
+        self.cluster.stage_condition(
+            self.workload, "Evicted", False, "QuotaReserved", f"Previously: {message}"
+        )
+        self._admit()
+        self.resume()
+        self.start()
+
+    def _take_quota(self, reason, message):
         cluster = self.cluster
         counter = self._evictions.setdefault(reason, {"reason": reason, "underlyingCause": "", "count": 0})
         counter["count"] += 1
@@ -281,16 +307,8 @@ class QueuedJob(BatchJob):
         cluster.stage_condition(self.workload, "QuotaReserved", False, "Pending", message)
         cluster.set_condition(self.workload, "Admitted", False, "NoReservation")
 
-        entry.waited = self.draw_wait()
-        cluster.wait(entry.waited)
-        cluster.stage_condition(self.workload, "Evicted", False, "QuotaReserved", f"Previously: {message}")
-        self._admit()
-        cluster.update(self.job, spec={"suspend": False})
-        cluster.set_condition(self.job, "Suspended", False, "JobResumed", "Job resumed")
-        self.start()
-
-    def finish(self):
-        super().finish()
+    def mark_complete(self):
+        super().mark_complete()
         self.cluster.set_condition(self.workload, "Finished", True, "Succeeded")
 
     def delete(self):

@@ -1,0 +1,379 @@
+"""Compares the answers of each command with the truth of a week.
+
+Each check yields facts: what is compared, the truth, and the answer. Times must be right to the second,
+unless the job has a `lag`.
+"""
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from ganger.domain.kube.times import SECOND
+from support.stopped_jobs.cluster import timestamp
+from support.week.answers import NoAnswer, read_duration, read_number_of_runs, time_of
+from support.week.truth import NEVER, Span, total_length
+
+HOUR = 3600
+ROUNDING_S = 0.5
+PREEMPTIONS = ("preemptedByScheduler", "preemptedByQueue")
+UNAFFECTED = {"placed": 0, "entities": ()}
+CAUSES_OF_HIDDEN_STOPS = {"evicted", "containerFailed", "restartedByOperator"}
+"""An eviction in a gap can leave only its consequences."""
+
+
+class Disagreement(NamedTuple):
+    week: str
+    moment: str
+    job: str
+    command: str
+    fact: str
+    truth: object
+    answer: object
+
+    def __str__(self):
+        place = f"{self.week}, {self.moment}, {self.job}"
+        return f"{place}: {self.command}, {self.fact}: truth {_show(self.truth)}, answer {_show(self.answer)}"
+
+
+@dataclass
+class Between:
+    low: float
+    high: float
+
+
+def near(value, tolerance):
+    return Between(value - tolerance - ROUNDING_S, value + tolerance + ROUNDING_S)
+
+
+def _agrees(truth, answer):
+    if isinstance(truth, Between):
+        return answer is not None and truth.low <= answer <= truth.high
+    return truth == answer
+
+
+def _show(value):
+    if isinstance(value, Between):
+        if value.high <= value.low + 2 * ROUNDING_S:
+            return _show((value.low + value.high) / 2)
+        return f"{_show(value.low)} to {_show(value.high)}"
+    if not isinstance(value, float):
+        return str(value)
+    if value == NEVER:
+        return "never"
+    return timestamp(value) if value > 1e9 else f"{value:.1f}".removesuffix(".0")
+
+
+class Judge:
+    """Judges the answers at one moment. `since` begins a report's window, and `cut` dates a prune."""
+
+    def __init__(self, truth, answers, *, since, cut=None):
+        self.truth = truth
+        self.answers = answers
+        self.window = Span(since, truth.now)
+        self.cut = cut
+        self.jobs = [each for each in truth.jobs if cut is None or each.created > cut]
+
+    def disagreements(self, week, commands):
+        found = []
+        for command in commands:
+            for job, fact, truth, answer in self._facts_of(command):
+                if not _agrees(truth, answer):
+                    name = f"{job.subject} of {timestamp(job.created)}" if job else "all jobs"
+                    found.append(
+                        Disagreement(week, timestamp(self.truth.now), name, command, fact, truth, answer)
+                    )
+        return found
+
+    def _facts_of(self, command):
+        if command in CLUSTER_CHECKS:
+            try:
+                yield from CLUSTER_CHECKS[command](self)
+            except NoAnswer as error:
+                yield None, "error", None, error
+            return
+        for job in self.truth.newest_jobs():
+            if job in self.jobs:
+                try:
+                    yield from ((job, *fact) for fact in JOB_CHECKS[command](self, job))
+                except NoAnswer as error:
+                    yield job, "error", None, error
+
+
+def check_why(judge, job, **moment):
+    if job.deleted < NEVER:
+        return
+    answer = judge.answers.about(job, "why", deadline=0, **moment)
+    is_growing = job.is_running and not job.has_enough("running", judge.truth.now)
+    if not is_growing:
+        yield "started", job.is_running or job.has_succeeded, answer["started"]
+    yield from _check_stops(job, answer.get("stops", []))
+    if summary := answer.get("stopSummary"):
+        yield "count of stops", _count_range(job.stops), summary["count"]
+        gaps = [each for each in judge.truth.lost_gaps if each.until > job.created]
+        if not gaps or gaps[0].since < job.ended:
+            yield "at least", bool(gaps), summary["atLeast"]
+
+
+def check_past_why(judge, job):
+    return check_why(judge, job, at=timestamp(judge.truth.now))
+
+
+def _count_range(stops):
+    return Between(sum(not each.is_hidden for each in stops), len(stops))
+
+
+def _check_stops(job, told):
+    for hidden in (each for each in job.stops if each.is_hidden):
+        told = [each for each in told if abs(time_of(each["time"]) - hidden.at) > job.lag]
+    stops = [each for each in job.stops if not each.is_hidden]
+    yield "causes of stops", [each.cause for each in stops], [each["cause"] for each in told]
+    if len(stops) != len(told):
+        return
+    starts = {each.until: each.since for each in job.runs()}
+    previous = 0
+    for stop, answer in zip(stops, told, strict=True):
+        yield f"time of stop ({stop.cause})", near(stop.at, job.lag), time_of(answer["time"])
+        yield "preemptor", stop.preemptor, answer["preemptor"]
+        if starts.get(stop.at, 0) > previous and not job.has_hidden_stop:
+            yield "seconds run before stop", near(stop.at - starts[stop.at], job.lag), answer["ranSeconds"]
+        previous = stop.at
+
+
+def check_story(judge, job):
+    story = judge.answers.about(job, "history", view="story")
+    yield from _check_stops(job, story["stops"])
+    summary = story["summary"] or ""
+    yield "never started", job.started == NEVER and job.ended < NEVER, "never started" in summary
+    if job.has_hidden_stop:
+        return
+    yield "runs", len(job.runs()), read_number_of_runs(summary)
+    waits = [job.first_wait(), *job.waits_after_stops()]
+    for fact, pattern, spans in (
+        ("seconds waited", "waited", waits),
+        ("seconds run", r"(?:ran|has run|times,|twice,) for", job.runs()),
+    ):
+        seconds, left_out = read_duration(pattern, summary)
+        truth = near(total_length(spans, judge.truth.now), job.lag * len(spans))
+        yield fact, Between(truth.low - left_out, truth.high), seconds
+
+
+def check_page(judge, job):
+    """The page must have the sentences that the other checks judge."""
+    text = judge.answers.page_text(job)
+    story = judge.answers.about(job, "history", view="story")
+    yield "has the story's summary", True, (story["summary"] or "").lower() in text.lower()
+    if job.deleted == NEVER and job.started < NEVER and not job.has_hidden_stop:
+        yield "says 'has not started'", False, f"{job.name} has not started" in text
+
+
+def check_timeline(judge, job):
+    since = timestamp(job.created - 1)
+    rejections = judge.answers.get("rejections", object=job.subject, since=since, limit=1000)["items"]
+    if job.rejections is not None and not job.lag:
+        times = {timestamp(time_of(each["time"])) for each in rejections}
+        yield "times of rejections", sorted(map(timestamp, job.rejections)), sorted(times)
+    if not job.pods:
+        return
+    subject = _scheduled_subject(job)
+    timeline = judge.answers.get("timeline", object=subject, since=since, points=2)
+    if subject != job.subject:
+        rejections = judge.answers.get("rejections", object=subject, since=since, limit=1000)["items"]
+    failed = [each["position"] for each in timeline["attempts"] if each["outcome"] != "scheduled"]
+    yield "failed attempts", sorted(each["position"] for each in rejections), failed
+    for held in timeline["held"]:
+        yield from _check_holder(judge, held)
+
+
+def _scheduled_subject(job):
+    """Return the job's gang, or else its Pod that has waited longest."""
+    if job.kind.endswith("PodGroup") or not job.pods:
+        return job.subject
+    pod = max(job.pods, key=lambda each: min(each.bound, each.down) - each.created)
+    return f"PodGroup/{job.namespace}/{pod.group}" if pod.group else f"Pod/{job.namespace}/{pod.name}"
+
+
+def _check_holder(judge, held):
+    """A holder comes with the binding of a Pod, and does not go before the Pods that it had then."""
+    name = held["object"].rpartition("/")[2]
+    since = time_of(held["since"])
+    named = [
+        job
+        for job in judge.truth.jobs
+        if job.subject in (held["workload"], held["object"])
+        or any(name in (pod.name, pod.group) for pod in job.pods)
+    ]
+    holder = next((each for each in reversed(named) if each.created <= since + each.lag), None)
+    if holder is None:
+        yield "holder", "a job of that time", held
+    if holder not in judge.jobs:
+        return
+    pods = [each for each in holder.pods if each.bound < NEVER]
+    pods = [each for each in pods if each.group == name] or pods
+    first = min(pods, key=lambda each: abs(each.bound - since))
+    yield f"holder's since ({holder.name})", near(first.bound, holder.lag), since
+    together = [each for each in pods if each.bound == first.bound]
+    earliest = sorted(each.down for each in together)[: held["pods"]][-1]
+    latest = max(each.released for each in pods)
+    until = Between(earliest - holder.lag, latest + holder.lag)
+    yield f"holder's until ({holder.name})", until, time_of(held["until"])
+
+
+def check_blame(judge, job):
+    last = judge.truth.last_started_before(job)
+    if job.is_too_large and job.ended == NEVER and last in judge.jobs:
+        changes = judge.answers.about(job, "why", deadline=50).get("changes", [])
+        sizes = {(str(each["before"]), str(each["after"])) for each in changes}
+        yield "sizes of the last run and this run", {(str(last.size), str(job.size))}, sizes
+
+
+def check_report(judge):
+    whole = Span(judge.cut or judge.truth.began, judge.truth.now)
+    rows = judge.answers.get("report", by="job", since=timestamp(whole.since))["groups"]
+    for job in judge.jobs:
+        named = [
+            each for each in rows if (each["kind"].partition(".")[0], each["name"]) == (job.kind, job.name)
+        ]
+        own = [each for each in named if _agrees(near(job.created, job.lag), time_of(each["created"]))]
+        yield job, "rows", 1, len(own)
+        for row in own:
+            rows.remove(row)
+            yield from ((job, *fact) for fact in _check_row(job, row, whole))
+    if judge.cut is None:
+        yield (
+            None,
+            "other rows with GPUs or stops",
+            [],
+            [each["name"] for each in rows if each["gpus"] or each["stops"]],
+        )
+    yield from ((None, *fact) for fact in _check_window(judge))
+
+
+def _check_row(job, row, window):
+    now = window.until
+    waits = row["waitHours"]
+    yield "started", near(job.started, job.lag), time_of(row["started"])
+    yield "ended", near(job.ended, job.lag), time_of(row["ended"])
+    yield "GPUs", job.size * job.pod_gpus, row["gpus"]
+    yield "seconds waited", near(total_length([job.first_wait()], now), job.lag), row["waitSeconds"]["max"]
+    for fact, until, hours in (
+        ("seconds until admitted", job.admitted, waits["queue"]),
+        ("seconds until bound", job.bound, waits["queue"] + waits["scheduling"]),
+    ):
+        yield fact, near(min(until, job.ended, now) - job.created, job.lag), hours * HOUR
+    yield "GPU-seconds", near(job.gpu_seconds(window), _gpu_lag(job)), row["gpuHours"] * HOUR
+    if job.has_hidden_stop:
+        yield "count of stops", _count_range(job.stops), row["stops"]
+        return
+    yield "stops", dict(Counter(each.cause for each in job.stops)), row["stopsByCause"]
+    waited = total_length(job.waits_after_stops(), now)
+    yield (
+        "seconds waited after stops",
+        near(waited, job.lag * len(job.stops)),
+        row["waitAfterStopsHours"] * HOUR,
+    )
+
+
+def _gpu_lag(job):
+    return job.lag * job.pod_gpus * len(job.pods)
+
+
+def _check_window(judge):
+    jobs = judge.truth.jobs
+    report = judge.answers.get("report", since=timestamp(judge.window.since))
+    used = near(sum(each.gpu_seconds(judge.window) for each in jobs), sum(map(_gpu_lag, jobs)))
+    yield "GPU-seconds in the window", used, report["gpuHours"]["allocated"] * HOUR
+    if "stopsInWindow" not in report:
+        yield "stopsInWindow", "a list", None
+        return
+    told = {each["cause"]: each for each in report["stopsInWindow"]}
+    stops = [(job, stop) for job in jobs for stop in job.stops if stop.at >= judge.window.since]
+    yield (
+        "stops in the window",
+        _count_range([stop for _, stop in stops]),
+        sum(each["stops"] for each in told.values()),
+    )
+    causes = {stop.cause for _, stop in stops} | set(told)
+    if any(stop.is_hidden for _, stop in stops):
+        causes -= CAUSES_OF_HIDDEN_STOPS
+    for cause in sorted(causes):
+        own = [(job, stop) for job, stop in stops if stop.cause == cause]
+        answer = told.get(cause, Counter())
+        yield f"stops in the window ({cause})", len(own), answer["stops"]
+        yield f"jobs stopped in the window ({cause})", len({job for job, _ in own}), answer["jobs"]
+        if all(job in judge.jobs for job, _ in own):
+            lost = sum(job.gpu_seconds_lost(stop) for job, stop in own)
+            lag = sum(_gpu_lag(job) for job, _ in own)
+            yield f"GPU-seconds lost ({cause})", near(lost, lag), answer["gpuHoursLost"] * HOUR
+
+
+def check_plan(judge):
+    load = judge.answers.load()
+    for job in judge.jobs:
+        named = [each for each in load.jobs if each.name.endswith(f"/{job.namespace}/{job.name}")]
+        own = [each for each in named if _agrees(near(job.created, job.lag), each.created_us / SECOND)]
+        if not job.is_too_large:
+            yield job, "jobs in the load", 1, len(own)
+        for loaded in own:
+            yield from ((job, *fact) for fact in _check_loaded_job(job, loaded))
+
+
+def _check_loaded_job(job, loaded):
+    yield "members", job.size, sum(each.count for each in loaded.pods)
+    waited = NEVER if loaded.waited_us is None else loaded.waited_us / SECOND
+    yield "recorded wait", near(job.bound - job.created, job.lag), waited
+    if len(job.needs) == 1 and not job.has_hidden_stop:
+        yield "later Pods", 0, sum(each.count for each in loaded.later)
+    if job.has_succeeded and not job.suspensions and not job.has_hidden_stop:
+        told = sorted((each.run_us or NEVER) / SECOND for each in loaded.pods for _ in range(each.count))
+        true = sorted(_run_time(job, member) for member in range(job.size))
+        for truth, answer in zip(true, told, strict=False):
+            yield "run time of a member", near(truth, job.lag), answer
+
+
+def _run_time(job, member):
+    """A member runs until its last Pod ends. It begins again after a preemption: a plan makes its own."""
+    pods = [each for each in job.pods if each.member == member and each.bound < NEVER]
+    preemptions = [stop.at for stop in job.stops if stop.cause in PREEMPTIONS and set(stop.pods) & set(pods)]
+    pods = [each for each in pods if each.down > job.bound and each.bound > max(preemptions, default=0)]
+    return pods[-1].released - pods[0].bound
+
+
+def check_whatif(judge):
+    """With many more nodes, exactly the pending Pods get nodes."""
+    answer = judge.answers.whatif({"addNodes": [{"count": 24, "like": judge.truth.spare_node}], "for": "1m"})
+    affected = {each["job"]: each for each in answer["jobs"]}
+    outcomes = {each["entity"]: each for each in answer["differences"]}
+    for job in judge.truth.newest_jobs():
+        pods = [each for each in job.pods if each.released == NEVER]
+        difference = affected.get(job.subject) or affected.get(_scheduled_subject(job), UNAFFECTED)
+        yield job, "Pods that get nodes", sum(each.bound == NEVER for each in pods), difference["placed"]
+        for entity in difference["entities"]:
+            name = entity.rpartition("/")[2]
+            own = [each for each in pods if name in (each.name, each.group)] or pods
+            yield from ((job, *fact) for fact in _check_outcome(job, own, outcomes[entity]))
+
+
+def _check_outcome(job, pods, outcome):
+    pending = [each for each in pods if each.bound == NEVER]
+    without = outcome["without"] or Counter()
+    yield (
+        "Pods, and those on nodes",
+        (len(pods), len(pods) - len(pending)),
+        (without["pods"], without["bound"]),
+    )
+    changed = outcome["with"]
+    if pending and changed["started"]:
+        since = time_of(changed["started"]) - changed["waitedUs"] / SECOND
+        yield "waits since", near(min(each.created for each in pending), job.lag), since
+
+
+JOB_CHECKS = {
+    "why": check_why,
+    "why-at": check_past_why,
+    "story": check_story,
+    "page": check_page,
+    "timeline": check_timeline,
+    "blame": check_blame,
+}
+CLUSTER_CHECKS = {"report": check_report, "plan": check_plan, "whatif": check_whatif}
+COMMANDS = (*JOB_CHECKS, *CLUSTER_CHECKS)

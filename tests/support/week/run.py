@@ -1,0 +1,63 @@
+"""Plays the week of a seed, and has it judged with caches, without them, and after a prune."""
+
+from contextlib import closing
+from random import Random
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.replay.exporting.retention import prune
+from ganger.report.caches import build_caches
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.stopped_jobs.cluster import timestamp
+from support.stores.caching import copy_without_caches, make_caches_dense
+from support.stores.empty_store import open_new_store
+from support.week.answers import Answers
+from support.week.judge import COMMANDS, Judge
+from support.week.script import Week
+
+CACHE_INTERVAL = 150
+
+
+def judge_week(seed, folder, commands=COMMANDS):
+    """Return the disagreements of a week. `folder` gets the log of each moment, and the pruned `week.db`."""
+    with pytest.MonkeyPatch.context() as patch, closing(open_new_store(folder / "week.db")) as store:
+        make_caches_dense(patch, CACHE_INTERVAL)
+        found = []
+        for variant, path, truth, suitable, options in _questions(seed, store, folder):
+            asked = [each for each in commands if each in suitable]
+            found += judge_store(f"seed {seed} {variant}", path, truth, asked, **options)
+        return found
+
+
+def judge_store(week, path, truth, commands, **options):
+    with (
+        closing(open_store(str(path), create=False, read_only=True)) as store,
+        closing(Answers(store, truth.now)) as answers,
+    ):
+        return Judge(truth, answers, **options).disagreements(week, commands)
+
+
+def _questions(seed, store, folder):
+    """Play the week, and yield what to judge. At each moment, the report is judged in both stores."""
+    random = Random(f"judge {seed}")
+    path = folder / "week.db"
+    present = set(COMMANDS) - {"why-at"}
+    truths = []
+    for truth in Week(store, Random(seed)).play():
+        truths.append(truth)
+        build_caches(store, "default")
+        copy = folder / f"{timestamp(truth.now)}.db"
+        copy_without_caches(store, copy)
+        first, second = random.sample([("with caches", path), ("without caches", copy)], k=2)
+        window = {"since": random.choice(truth.quiet_times[:-1])}
+        yield *first, truth, present, window
+        yield *second, truth, {"report"}, window
+    yield "in retrospect", path, random.choice(truths[1:-1]), {"why-at"}, window
+
+    cut = random.choice(truths[-2].quiet_times)
+    cluster = Cluster.open(store, "default", clock=VirtualClock(truth.now * SECOND))
+    prune(cluster, cluster.log.position_at(cut * SECOND))
+    yield f"pruned at {timestamp(cut)}", path, truth, present - {"page", "whatif"}, {"since": cut, "cut": cut}

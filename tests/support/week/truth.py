@@ -1,0 +1,163 @@
+"""What a week did to each job. Times are in seconds, and `NEVER` stands for what has not happened.
+
+The player of a week writes the fields. All else follows from them by brute force, without ganger's code.
+"""
+
+from dataclasses import dataclass, field
+from math import inf
+from typing import NamedTuple
+
+NEVER = inf
+
+
+class Span(NamedTuple):
+    since: float
+    until: float
+
+
+def total_length(spans, now):
+    return sum(min(each.until, now) - each.since for each in spans)
+
+
+@dataclass(eq=False)
+class TruePod:
+    name: str
+    member: int
+    created: float
+    group: str | None = None
+    bound: float = NEVER
+    running: float = NEVER
+    down: float = NEVER
+    """When it ended, was told to end, or lost its node."""
+    released: float = NEVER
+    """When it got its last phase, or disappeared."""
+    has_succeeded: bool = False
+
+    def counts_at(self, at):
+        return self.has_succeeded or at < self.down
+
+
+@dataclass
+class TrueStop:
+    at: float
+    cause: str
+    pods: list[TruePod]
+    """All Pods that went down, or whose container was restarted."""
+    preemptor: str | None = None
+    is_fatal: bool = False
+    is_hidden: bool = False
+    """Whether it happened in a gap that lost its events."""
+
+
+@dataclass(eq=False)
+class TrueJob:
+    kind: str
+    namespace: str
+    name: str
+    created: float
+    size: int
+    """How many Pods it wanted at once, before any scaling."""
+    pod_gpus: int
+    needs: dict[float, int]
+    """How many Pods it needs, from each time on."""
+    admitted: float = NEVER
+    ended: float = NEVER
+    deleted: float = NEVER
+    has_succeeded: bool = False
+    has_queue: bool = False
+    pods: list[TruePod] = field(default_factory=list)
+    stops: list[TrueStop] = field(default_factory=list)
+    suspensions: list[float] = field(default_factory=list)
+    rejections: set[float] | None = field(default_factory=set)
+    """When a scheduler refused its Pods. None if the week does not play the scheduler."""
+    is_too_large: bool = False
+    lag: float = 0
+    """By how much the log may misdate what happened to it, as in a gap."""
+
+    @property
+    def subject(self):
+        return f"{self.kind}/{self.namespace}/{self.name}"
+
+    @property
+    def has_hidden_stop(self):
+        return any(each.is_hidden for each in self.stops)
+
+    @property
+    def bound(self):
+        return self._first_time_with_enough("bound", self.created)
+
+    @property
+    def started(self):
+        return self._first_time_with_enough("running", self.created)
+
+    @property
+    def is_running(self):
+        return any(each.until == NEVER for each in self.runs())
+
+    def runs(self):
+        """Return the runs. One ends with the job, a suspension, or a stop that leaves too few Pods."""
+        ends = [self.ended, *self.suspensions, *filter(None, map(self._fall_after, self.stops))]
+        runs = []
+        since = self.started
+        while since < self.ended:
+            until = min(each for each in ends if each > since)
+            runs.append(Span(since, until))
+            since = self._first_time_with_enough("running", until)
+        return runs
+
+    def first_wait(self):
+        return Span(self.created, min(self.started, self.ended))
+
+    def waits_after_stops(self):
+        ends = [self.ended, *self.suspensions, *(each.since for each in self.runs())]
+        survived = [each for each in self.stops if not each.is_fatal]
+        falls = [each for each in map(self._fall_after, survived) if each and each > self.started]
+        waits = {}
+        for fall in falls:
+            until = min(each for each in ends if each >= fall)
+            waits.setdefault(until, Span(fall, until))
+        return list(waits.values())
+
+    def gpu_seconds(self, window):
+        lengths = (min(each.released, window.until) - max(each.bound, window.since) for each in self.pods)
+        return self.pod_gpus * sum(max(each, 0) for each in lengths)
+
+    def gpu_seconds_lost(self, stop):
+        """Return the GPU time of a stop's Pods since their binding, or since their previous stop."""
+        seconds = 0
+        for pod in stop.pods:
+            earlier = [each.at for each in self.stops if each.at < stop.at and pod in each.pods]
+            seconds += stop.at - max([pod.bound, *earlier])
+        return self.pod_gpus * seconds
+
+    def _fall_after(self, stop):
+        """Return the time of a stop if the job then lacked Pods, else None."""
+        return None if self.has_enough("running", stop.at) else stop.at
+
+    def _first_time_with_enough(self, stage, since):
+        times = [getattr(each, stage) for each in self.pods]
+        return min((at for at in times if at >= since and self.has_enough(stage, at)), default=NEVER)
+
+    def has_enough(self, stage, at):
+        needs = self.needs[max(each for each in self.needs if each <= at)]
+        return sum(getattr(each, stage) <= at and each.counts_at(at) for each in self.pods) >= needs
+
+
+@dataclass
+class Truth:
+    began: float
+    now: float
+    jobs: list[TrueJob] = field(default_factory=list)
+    lost_gaps: list[Span] = field(default_factory=list)
+    quiet_times: list[float] = field(default_factory=list)
+    """Times that are in no gap and in no stop."""
+    spare_node: str = ""
+    """A node that works."""
+
+    def newest_jobs(self):
+        """Return the job that each name stands for now."""
+        return list({each.subject: each for each in self.jobs}.values())
+
+    def last_started_before(self, job):
+        earlier = [each for each in self.jobs[: self.jobs.index(job)] if each.subject == job.subject]
+        return next((each for each in reversed(earlier) if each.started < NEVER), None)
