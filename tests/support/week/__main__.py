@@ -23,11 +23,12 @@ def main():
     parser.add_argument("--seeds", type=seed_range, default="0-3", help="a seed, or a range with both ends")
     parser.add_argument("--only", choices=COMMANDS, action="append", help="judge only this; can be repeated")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the stores, as DIR/SEED/MOMENT.db")
+    parser.add_argument("--all-jobs", action="store_true", help="also ask costly questions about each job")
     options = parser.parse_args()
     seeds_by_kind = defaultdict(list)
     for seed in options.seeds:
         with TemporaryDirectory() as folder:
-            for each in judge_week(seed, Path(folder), options.only or COMMANDS):
+            for each in judge_week(seed, Path(folder), options.only or COMMANDS, all_jobs=options.all_jobs):
                 print(each, flush=True)
                 seeds_by_kind[f"{each.command}, {each.fact.partition(' (')[0]}"].append(seed)
             if options.keep:

@@ -64,13 +64,17 @@ def _show(value):
 
 
 class Judge:
-    """Judges the answers at one moment. `since` begins a report's window, and `cut` dates a prune."""
+    """Judges the answers at one moment. `since` begins a report's window, and `cut` dates a prune.
 
-    def __init__(self, truth, answers, *, since, cut=None):
+    `choose` returns the jobs about which a command is asked.
+    """
+
+    def __init__(self, truth, answers, *, since, cut=None, choose=lambda _command, jobs: jobs):
         self.truth = truth
         self.answers = answers
         self.window = Span(since, truth.now)
         self.cut = cut
+        self._choose = choose
         self.jobs = [each for each in truth.jobs if cut is None or each.created > cut]
 
     def disagreements(self, week, commands):
@@ -91,12 +95,11 @@ class Judge:
             except NoAnswer as error:
                 yield None, "error", None, error
             return
-        for job in self.truth.newest_jobs():
-            if job in self.jobs:
-                try:
-                    yield from ((job, *fact) for fact in JOB_CHECKS[command](self, job))
-                except NoAnswer as error:
-                    yield job, "error", None, error
+        for job in self._choose(command, [each for each in self.truth.newest_jobs() if each in self.jobs]):
+            try:
+                yield from ((job, *fact) for fact in JOB_CHECKS[command](self, job))
+            except NoAnswer as error:
+                yield job, "error", None, error
 
 
 def check_why(judge, job, **moment):
@@ -140,7 +143,7 @@ def _check_stops(job, told):
 
 
 def check_story(judge, job):
-    story = judge.answers.about(job, "history", view="story")
+    story = judge.answers.about(job, "history", view="story", limit=1)
     yield from _check_stops(job, story["stops"])
     summary = story["summary"] or ""
     yield "never started", job.started == NEVER and job.ended < NEVER, "never started" in summary
@@ -160,7 +163,7 @@ def check_story(judge, job):
 def check_page(judge, job):
     """The page must have the sentences that the other checks judge."""
     text = judge.answers.page_text(job)
-    story = judge.answers.about(job, "history", view="story")
+    story = judge.answers.about(job, "history", view="story", limit=1)
     yield "has the story's summary", True, (story["summary"] or "").lower() in text.lower()
     if job.deleted == NEVER and job.started < NEVER and not job.has_hidden_stop:
         yield "says 'has not started'", False, f"{job.name} has not started" in text

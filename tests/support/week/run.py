@@ -1,6 +1,7 @@
 """Plays the week of a seed, and has it judged with caches, without them, and after a prune."""
 
 from contextlib import closing
+from functools import partial
 from random import Random
 
 import pytest
@@ -19,17 +20,25 @@ from support.week.judge import COMMANDS, Judge
 from support.week.script import Week
 
 CACHE_INTERVAL = 150
+SHARE_OF_JOBS = {"story": 0.2, "timeline": 0.2, "page": 0.02}
+"""The costly questions are asked about this share of the jobs at each moment."""
 
 
-def judge_week(seed, folder, commands=COMMANDS):
+def judge_week(seed, folder, commands=COMMANDS, *, all_jobs=False):
     """Return the disagreements of a week. `folder` gets the log of each moment, and the pruned `week.db`."""
     with pytest.MonkeyPatch.context() as patch, closing(open_new_store(folder / "week.db")) as store:
         make_caches_dense(patch, CACHE_INTERVAL)
         found = []
         for variant, path, truth, suitable, options in _questions(seed, store, folder):
             asked = [each for each in commands if each in suitable]
-            found += judge_store(f"seed {seed} {variant}", path, truth, asked, **options)
+            choose = partial(_choose_jobs, f"{seed} {variant} {truth.now}", {} if all_jobs else SHARE_OF_JOBS)
+            found += judge_store(f"seed {seed} {variant}", path, truth, asked, choose=choose, **options)
         return found
+
+
+def _choose_jobs(seed, shares, command, jobs):
+    random = Random(f"{seed} {command}")
+    return [each for each in jobs if random.random() < shares.get(command, 1)]
 
 
 def judge_store(week, path, truth, commands, **options):
