@@ -67,6 +67,7 @@ def follow_pods(cluster: Cluster, events: Sequence[ev.Event], listed: Iterable[P
     _follow(followed, carried, first_positions)
     _complete_from_cut(followed, cluster, carried)
     _follow(followed, events[len(carried) :], first_positions)
+    _add_early_signs(followed)
     return followed
 
 
@@ -96,6 +97,17 @@ def _follow(followed: FollowedPods, events: Iterable[ev.Event], first_positions:
             kind, _, key = subject.partition("/")
             if kind != POD.name or follower.add_sign(key, uid, sign) is None:
                 followed.other_signs.append((subject, uid, sign))
+
+
+def _add_early_signs(followed: FollowedPods) -> None:
+    """Give the Pods the signs of those Events that were listed before them."""
+    early = followed.other_signs
+    followed.other_signs = []
+    for subject, uid, sign in early:
+        if subject.startswith(f"{POD.name}/") and uid in followed.follower.by_uid:
+            followed.follower.by_uid[uid].add_sign(sign)
+        else:
+            followed.other_signs.append((subject, uid, sign))
 
 
 def _complete_from_cut(followed: FollowedPods, cluster: Cluster, carried: Sequence[ev.Event]) -> None:

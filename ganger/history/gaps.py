@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import NotFound
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
@@ -31,6 +32,11 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
         if _gap_ends_after(each.gap, since) and (until is None or each.gap.since <= until)
     )
     return sorted(_merge_overlapping_gaps(overlapping), key=lambda each: each.first.position)
+
+
+def has_lost_pods(gap: NotWatched) -> bool:
+    """Whether Pods may have come and gone in a gap, and jobs may have had stops that the log lacks."""
+    return gap.lost and POD.plural in gap.kinds
 
 
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:

@@ -7,16 +7,15 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cache, cached_property
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopCause, StopDetail, StopSign
+from ganger.domain.findings.stops import FAILURES, JobStops, Stop, StopSign
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
-from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -29,27 +28,28 @@ from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.lives.logged_job import LoggedJob
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.stops.merging import PodRun, merge_signs
+from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
-from ganger.domain.workloads.stops.pod_runs import PodRuns
-from ganger.domain.workloads.stops.signs import signs_in, signs_in_object
-from ganger.history.gaps import gaps_between
+from ganger.domain.workloads.stops.signs import POD_COLLECTOR, signs_in, signs_in_object
+from ganger.history.followed_pods import UNREAD_TYPES, decode_in_order, follow_pods_and_their_nodes
+from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
 from ganger.history.lives import log_subject_of_job
 from ganger.history.preemptors import find_preemptor
 from ganger.history.recent_versions import is_dump
 from ganger.history.times.moments import log_start_time
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
 _GROUP_KINDS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
 _TYPES_WITH_SIGNS: Final = ("PodEvicted", "VerdictObserved", "ObjectObserved")
 _KUEUE_WORKLOAD: Final = b'"kind":"Workload.kueue'
-_UNREAD_TYPES: Final = ("GroupAttempted", "Advised")
+_MARKS_OF_SIGNS: Final = (b'"Failed"', POD_COLLECTOR.encode())
 
 
 class _LoggedObject(NamedTuple):
@@ -129,7 +129,6 @@ class _StopReader:
         self._subject = log_subject_of_job(job.ref)
         self._is_dump = is_dump(cluster, state)
         self._stored: dict[int, StoredEvent] = {}
-        self._positions: dict[StopSign, int] = {}
 
     def read(self) -> JobStops:
         calm = {pod.subject: pod for pod in self._job.pods if self._is_calm(pod)}
@@ -193,7 +192,7 @@ class _StopReader:
     def _read_events(self, subjects: Iterable[str], until: int | None = None) -> None:
         until = self._state.position if until is None else until
         for _, stored in self._cluster.log.events_with_their_subject(sorted(subjects), until=until):
-            if stored.type not in _UNREAD_TYPES:
+            if stored.type not in UNREAD_TYPES:
                 self._stored[stored.position] = stored
 
     def _known_creation_time(self) -> int:
@@ -216,28 +215,42 @@ class _StopReader:
         if not start.position and created + SECOND <= (log_start_time(self._cluster.log) or 0):
             return False
         gaps = (each.gap for each in gaps_between(log, created + SECOND, self._state.at))
-        return not any(gap.lost and POD.plural in gap.kinds for gap in gaps)
+        return not any(map(has_lost_pods, gaps))
 
     def _merge(self) -> JobStops:
-        events = [EVENT_READER.decode_event(each.type, each.line) for _, each in sorted(self._stored.items())]
+        events = decode_in_order(self._stored.values())
         objects = _logged_objects(events)
         own = self._own_uids(objects)
         created = min(
             (objects[uid].created for uid in own if uid in objects), default=self._known_creation_time()
         )
-        runs, job_signs = self._collect_signs(events, objects, own, created)
-        self._note_cordons_and_taints(runs)
+        lives, job_signs = self._collect_signs(events, objects, own, created)
+        job = LoggedJob(self._state, self._subject, self._events_of_parts(events, lives, own))
         merged = merge_signs(
-            runs,
+            lives,
             job_signs,
             is_complete=self._is_complete(created),
             has_one_pod=self._has_one_pod(),
+            over=job.over,
             find_preemptor=self._find_preemptor,
         )
-        facts = self._job.parts[0].facts if self._job.parts else None
-        succeeded = facts.succeeded.since if facts and facts.succeeded else 0
-        stops = tuple(each for each in merged.stops if not 0 < succeeded <= each.at - SECOND)
-        return replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, runs))
+        life = job.life([each for each in lives if each.phase], merged.stops)
+        stops = tuple(life.stops_with_run_times(is_complete=merged.is_complete))
+        return replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
+
+    def _events_of_parts(
+        self, events: Sequence[ev.Event], lives: Iterable[PodLife], own: set[str]
+    ) -> Iterator[ev.Event]:
+        """Yield the events, with those of the job's deleted groups, and without those of its namesakes."""
+        if self._job.ref.kind == POD.name:
+            return
+        groups = {f"{POD_GROUP.name}/{each.group}" for each in lives if each.group}
+        if groups - self._group_subjects:
+            self._read_events(groups - self._group_subjects)
+            events = decode_in_order(self._stored.values())
+        for event in events:
+            if not isinstance(event.payload, ev.ObjectObserved | ev.ObjectGone) or event.payload.uid in own:
+                yield event
 
     def _has_one_pod(self) -> bool:
         """Whether the job is a Job with a single completion. Other jobs may have been larger."""
@@ -265,71 +278,38 @@ class _StopReader:
 
     def _collect_signs(
         self, events: Sequence[ev.Event], objects: Mapping[str, _LoggedObject], own: set[str], created: int
-    ) -> tuple[list[PodRun], list[StopSign]]:
-        """Return the runs of the job's Pods with their signs, and the signs about the whole job."""
-        followed = PodRuns()
-        for pod in self._job.pods:
-            if pod.uid not in objects:
-                followed.add_stored_pod(pod)
-        unseen: dict[str, PodRun] = {}
+    ) -> tuple[list[PodLife], list[StopSign]]:
+        """Return the lives of the job's Pods with their signs, and the signs about the whole job."""
+        listed = [pod for pod in self._job.pods if self._is_dump and pod.uid not in objects]
+        followed = follow_pods_and_their_nodes(self._cluster, events, self._state.position, listed)
+        unseen: dict[str, PodLife] = {}
         job_signs = []
-        for event in events:
-            followed.apply(event)
-            for subject, uid, found in signs_in(event):
-                sign = replace(found, position=self._positions.setdefault(found, event.position))
-                ref = Ref.parse(subject)
-                if ref.kind != POD.name:
-                    if uid in own or (not uid and sign.at >= created):
-                        job_signs.append(sign)
-                elif run := followed.find(ref.key, uid):
-                    run.add_sign(sign)
-                else:
-                    unseen.setdefault(uid or ref.name, PodRun(name=ref.name, uid=uid)).add_sign(sign)
-        runs = [run for uid, run in followed.by_uid.items() if uid in own and run.node]
+        for subject, uid, sign in followed.other_signs:
+            ref = Ref.parse(subject)
+            if ref.kind == POD.name:
+                unseen.setdefault(uid or ref.name, PodLife(key=ref.key, uid=uid)).add_sign(sign)
+            elif uid in own or (not uid and sign.at >= created):
+                job_signs.append(sign)
+        lives = [life for life in followed.lives if life.uid in own]
         has_missed_pods = bool(unseen) and not self._is_complete(created)
-        for uid, run in unseen.items():
-            if uid in followed.by_uid:  # Its Events were listed before it.
-                followed.by_uid[uid].signs += run.signs
-            elif has_missed_pods and run.signs[0].at > created and run.name in self._own_names:
-                runs.append(_ended_by_signs(run))
+        for life in unseen.values():
+            if has_missed_pods and life.signs[0].at > created and life.name in self._own_names:
+                lives.append(_ended_by_signs(life))
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
-            runs = [_ended_by_signs(run) for run in runs]
-        return runs, job_signs
-
-    def _note_cordons_and_taints(self, runs: Iterable[PodRun]) -> None:
-        log = self._cluster.log
-        position_at = cache(log.position_at)
-        questions: list[tuple[int, PodRun]] = []
-        for run in runs:
-            signs = (
-                sign
-                for sign in run.signs
-                if sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT
-            )
-            eviction = next(signs, None)
-            if eviction and run.node:
-                # Nodes have their own watch, and a list may have them after the Pods.
-                soon = position_at(self._stored[eviction.position].at + SECOND // 10)
-                questions += [(eviction.position, run), (min(soon, self._state.position), run)]
-        # Going backwards reads each node's history only once.
-        versions: dict[str, _NodeVersion] = {}
-        for position, run in sorted(questions, key=lambda question: -question[0]):
-            if run.node not in versions or versions[run.node].position > position:
-                versions[run.node] = _node_version_at(log, run.node, position)
-            run.was_cordoned |= versions[run.node].is_cordoned
-            run.evicting_taints = run.evicting_taints or versions[run.node].evicting_taints
+            lives = [_ended_by_signs(life) for life in lives]
+        return lives, job_signs
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
 
 
-def _count_deleted_after(stops: Sequence[Stop], runs: Iterable[PodRun]) -> int:
-    bindings = (run.bound for run in runs if run.was_deleted and run.bound is not None)
+def _count_deleted_after(stops: Sequence[Stop], lives: Iterable[PodLife]) -> int:
+    bindings = (life.bound for life in lives if life.was_deleted and life.bound is not None)
     return sum(not stops or bound > stops[-1].at for bound in bindings)
 
 
 def _has_sign(stored: StoredEvent) -> bool:
-    if stored.type not in _TYPES_WITH_SIGNS and b'"Failed"' not in stored.line:
+    if stored.type not in _TYPES_WITH_SIGNS and not any(each in stored.line for each in _MARKS_OF_SIGNS):
         return False
     return any(signs_in(EVENT_READER.decode_event(stored.type, stored.line)))
 
@@ -401,26 +381,9 @@ def _descendants(
     return set(parents)
 
 
-def _ended_by_signs(run: PodRun) -> PodRun:
-    """End a run at its last disruption, since the source does not show its deletion."""
-    if times := [sign.at for sign in run.signs if sign.cause not in FAILURES and not sign.is_no_stop]:
-        run.end(max(times), was_deleted=True)
-    run.node = run.node or next((sign.node for sign in run.signs if sign.node), "")
-    return run
-
-
-class _NodeVersion(NamedTuple):
-    position: int = 0
-    is_cordoned: bool = False
-    evicting_taints: tuple[str, ...] = ()
-
-
-def _node_version_at(log: EventLog, node: str, position: int) -> _NodeVersion:
-    for stored in log.history(f"Node/{node}", until=position, newest_first=True):
-        if stored.type in ("NodeAdded", "NodeUpdated"):
-            change = EVENT_READER.decode_event(stored.type, stored.line).payload
-            if isinstance(change, ev.Added | ev.Updated) and change.object is not msgspec.UNSET:
-                spec = msgspec.json.decode(change.object).get("spec", {})
-                keys = deliberate_eviction_keys(map(parse_taint, spec.get("taints") or ()))
-                return _NodeVersion(stored.position, bool(spec.get("unschedulable")), keys)
-    return _NodeVersion()
+def _ended_by_signs(life: PodLife) -> PodLife:
+    """End a life at its last disruption, since the source does not show its deletion."""
+    if times := [sign.at for sign in life.signs if sign.cause not in FAILURES and not sign.is_no_stop]:
+        life.end(max(times), was_deleted=True)
+    life.node = life.node or next((sign.node for sign in life.signs if sign.node), "")
+    return life

@@ -28,12 +28,12 @@ from ganger.domain.state.stored_manifests import (
     parse_time_or,
 )
 from ganger.domain.state.totals import is_extended_resource
+from ganger.domain.workloads.lives.pod_life import SeenTime
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.times.moments import Moment
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
 from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
 from ganger.plan.recorded_workloads import RecordedWorkloads
-from ganger.report.pod_life import SeenTime
 from ganger.report.tracker import JobTracker
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state

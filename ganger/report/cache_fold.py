@@ -280,4 +280,4 @@ def earliest_time_in_row(job: JobRow) -> int:
 def latest_time_in_row(job: JobRow) -> int:
     """Return a finished job's latest timestamp. Reports that begin after it can skip the job."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
-    return max(job.created, job.ended or 0, *ends, *job.preempted)
+    return max(job.created, job.ended or 0, *ends, *job.preempted, *(stop.at for stop in job.dated_stops))

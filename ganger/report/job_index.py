@@ -20,14 +20,19 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.ownership import OwnerChains
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
-from ganger.domain.workloads.stops.merging import PodRun
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_parts import TrackedPart
-from ganger.report.pod_life import ON_NODE, PodLife
+from ganger.report.job_stops import deleted_pods_to_keep
+from ganger.report.pod_gpus import TrackedPod
 from ganger.report.tracked_job import TrackedJob
 
 JOB_CREATOR_KINDS: Final = REPEATING_KINDS | ({"CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
 """The kinds whose objects only make jobs. Each of those is a run of its own."""
+
+_SPARE_PODS: Final = 64
+"""So many deleted Pods a job collects before it looks which of them it still needs."""
 
 
 class OpenJobs(msgspec.Struct):
@@ -41,14 +46,17 @@ class OpenJobs(msgspec.Struct):
 class JobIndex:
     """Assigns Pods, groups and workload objects to tracked jobs; `job_of` maps each to its job."""
 
-    def __init__(self, state: State, open_jobs: OpenJobs) -> None:
+    def __init__(self, state: State, open_jobs: OpenJobs, follower: PodFollower) -> None:
         self._state, self._kept = state, open_jobs
         self.job_of = {each: job for job in open_jobs.jobs.values() for each in (*job.pods, *job.parts)}
         self._named: dict[str, list[TrackedJob]] = {}
         self._awaiting: dict[str, list[TrackedJob]] = {}
-        self._deleted_runs: dict[str, PodRun] = {}
+        self._follower = follower
         for job in open_jobs.jobs.values():
-            self._index_deleted_runs(job)
+            for each in job.deleted_pods:
+                follower.adopt(each.life, exists=False)
+            for each in job.pods.values():
+                follower.adopt(each.life, exists=True)
             self._named.setdefault(job.subject, []).append(job)
             for pod in job.awaited:
                 self._awaiting.setdefault(pod, []).append(job)
@@ -56,13 +64,6 @@ class JobIndex:
     @property
     def jobs(self) -> Iterable[TrackedJob]:
         return self._kept.jobs.values()
-
-    def find_pod_run(self, subject: str, uid: str) -> PodRun | None:
-        """Return the run of a Pod of an open job. A deleted Pod is found only by its `uid`."""
-        job = self.job_of.get(subject)
-        if job is not None and uid in ("", job.pods[subject].run.uid):
-            return job.pods[subject].current_run()
-        return self._deleted_runs.get(uid)
 
     def mark_job_changed(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
@@ -122,7 +123,7 @@ class JobIndex:
     def _find_or_create_job_by_name(self, subject: str, uid: str) -> TrackedJob:
         """Return the job with this name and uid, or a new one: another uid means another job."""
         for job in reversed(self._named.get(subject, ())):
-            if job.uid == uid or not uid or not (job.uid or job.is_deleted):
+            if job.uid == uid or not uid or not (job.uid or job.deleted):
                 job.uid = job.uid or uid
                 return job
         return self._new_job(subject, uid)
@@ -134,10 +135,10 @@ class JobIndex:
         self._named.setdefault(subject, []).append(job)
         return job
 
-    def add_member(self, subject: str, member: PodLife | TrackedPart, job: TrackedJob) -> None:
+    def add_member(self, subject: str, member: TrackedPod | TrackedPart, job: TrackedJob) -> None:
         self.job_of[subject] = job
         job.add_member(subject, member)
-        latest = member.released or member.bound if isinstance(member, PodLife) else None
+        latest = member.released or member.life.assigned if isinstance(member, TrackedPod) else None
         self.mark_job_changed(job, latest or member.created)
         if self._awaiting:
             for early in sorted(self._awaiting.pop(subject, ()), key=attrgetter("id")):
@@ -160,9 +161,10 @@ class JobIndex:
         new.labels, new.asks = old.labels | new.labels, tuple(dict.fromkeys(new.asks + old.asks))
         if not (old.pods or old.parts):
             new.accounts.merge_from(old.accounts)
-            new.stops.signs += old.stops.signs
-            new.stops.deleted += old.stops.deleted
-            old.stops.deleted = []
+            new.signs += old.signs
+            new.deleted_pods += old.deleted_pods
+            new.deleted_successes += old.deleted_successes
+            old.deleted_pods = []
             new.missing_past = new.missing_past or old.missing_past
             new.is_service |= old.is_service
             new.is_old_service |= old.is_old_service
@@ -177,62 +179,61 @@ class JobIndex:
 
     def end_run_of_scaled_down_service(self, job: TrackedJob, at: int) -> None:
         """End the run of a service scaled to zero. Its Pods stay; its other objects move to a new run."""
-        self._recompute_job_before_removal(job)
-        following, job.is_deleted = self._new_job(job.subject, job.uid), True
+        self._recompute_job_before_removal(job, at)
+        following = self._new_job(job.subject, job.uid)
+        job.deleted = at
         following.labels = job.labels
         for subject, part in list(job.parts.items()):
             self._remove_member(subject, job, at)
             part.is_standing, part.admitted = True, 0
             self.add_member(subject, part, following)
 
-    def remove_deleted_member(self, subject: str, at: int) -> None:
+    def remove_deleted_part(self, subject: str, at: int) -> None:
         if (job := self.job_of.get(subject)) is None:
             return
-        self._recompute_job_before_removal(job)
-        pod = job.pods.get(subject)
-        if pod is None and job.parts[subject].is_top:
-            job.is_deleted = True
+        self._recompute_job_before_removal(job, at)
+        if job.parts[subject].is_top:
+            job.deleted = job.over or at
             job.infer_start_from_status()
         self._remove_member(subject, job, at)
-        if pod is not None:
-            if pod.stage == ON_NODE:
-                pod.released = at
-                job.accounts.record_if_preempted(pod)
-            job.accounts.add_pod_gpu_periods(pod)
-            if pod.node:
-                self._keep_deleted_run(job, pod.current_run(), at)
 
-    def _keep_deleted_run(self, job: TrackedJob, run: PodRun, at: int) -> None:
-        run.end(at, was_deleted=True)
-        job.stops.deleted.append(run)
-        self._deleted_runs[run.uid] = run
-        if len(job.stops.deleted) > job.stops.limit + len(job.pods):
-            self._unindex_deleted_runs(job)
-            job.stops.forget_calm_past((pod.run for pod in job.pods.values()), at)
-            self._index_deleted_runs(job)
+    def remove_deleted_pod(self, subject: str, at: int) -> None:
+        job = self.job_of[subject]
+        self._recompute_job_before_removal(job, at)
+        pod = job.pods[subject]
+        self._remove_member(subject, job, at)
+        if pod.stage <= LifeStage.LEAVING and pod.life.node:
+            job.accounts.record_if_preempted(pod)
+        job.accounts.add_pod_gpu_periods(pod)
+        job.deleted_successes += pod.life.has_succeeded
+        job.deleted_pods.append(pod)
+        if len(job.deleted_pods) > max(_SPARE_PODS, 2 * job.kept_pods) + len(job.pods):
+            self._forget_calm_past(job, at)
 
-    def _index_deleted_runs(self, job: TrackedJob) -> None:
-        for run in job.stops.deleted:
-            self._deleted_runs[run.uid] = run
+    def _forget_calm_past(self, job: TrackedJob, now: int) -> None:
+        kept = deleted_pods_to_keep(job, now)
+        for pod in job.deleted_pods:
+            self._follower.forget(pod.life)
+        for pod in kept:
+            self._follower.adopt(pod.life, exists=False)
+        job.deleted_pods = kept
+        job.kept_pods = len(kept)
 
-    def _unindex_deleted_runs(self, job: TrackedJob) -> None:
-        for run in job.stops.deleted:
-            self._deleted_runs.pop(run.uid, None)
-
-    def _recompute_job_before_removal(self, job: TrackedJob) -> None:
+    def _recompute_job_before_removal(self, job: TrackedJob, at: int) -> None:
         """Recompute the job's state before a member is removed, so that a simultaneous start is not lost."""
         if (job.life.started is None or job.counts.undated) and job.id in self._kept.unsettled:
-            job.recompute_stage_and_demand()
+            job.recompute_stage_and_demand(at)
 
     def _remove_member(self, subject: str, job: TrackedJob, at: int) -> None:
         del self.job_of[subject]
         if job.parts.pop(subject, None) is None:
-            job.counts.add(job.pods.pop(subject), -1)
+            job.counts.subtract(job.pods.pop(subject))
         self.mark_job_changed(job, at)
 
     def remove_job(self, job: TrackedJob) -> None:
         del self._kept.jobs[job.id]
-        self._unindex_deleted_runs(job)
+        for each in job.all_pods:
+            self._follower.forget(each.life)
         for subject in (*job.pods, *job.parts):
             del self.job_of[subject]
         for index, key in ((self._named, job.subject), *((self._awaiting, pod) for pod in job.awaited)):

@@ -8,7 +8,7 @@ import enum
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, pairwise
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -16,10 +16,7 @@ from ganger.domain.findings.stops import StopCause
 from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, WaitDurations
 from ganger.domain.kube.taints import Taint
-from ganger.domain.kube.times import SECOND
-
-LOG_DELAY_US: Final = 2 * SECOND
-"""A row has the log's time of a change if that is at most so much later than the object's own timestamp."""
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 
 
 class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
@@ -39,6 +36,14 @@ class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_def
 
     def lasts_beyond(self, time: int) -> bool:
         return self.end is None or self.end > time
+
+
+class DatedStop(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A stop of a job. `lost` is what its Pods had used, in GPUs times microseconds."""
+
+    at: int
+    cause: StopCause
+    lost: int
 
 
 class MissingPast(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -104,6 +109,10 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     waits_after_stops: tuple[tuple[int, int | None], ...] = ()
     """The beginning and the end of each wait that followed a stop. All are after its first start."""
     missing_past: MissingPast | None = None
+    dated_stops: tuple[DatedStop, ...] = ()
+    """Its stops, except those that only a counter shows."""
+    given_up: int | None = None
+    """When it failed or was deleted without a start. That ends its wait, even if its Pods end later."""
 
     @property
     def may_have_run_earlier(self) -> bool:
@@ -133,7 +142,8 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def lifecycle(self) -> JobLifecycle:
-        return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, self.ended)
+        ended = self.given_up or self.ended
+        return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, ended)
 
     @property
     def first_gpu_model(self) -> str | None:

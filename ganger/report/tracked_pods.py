@@ -1,4 +1,4 @@
-"""Applies the events of Pods to their tracked jobs."""
+"""Keeps the tracked jobs up to date with the lives of their Pods."""
 
 from collections.abc import Collection
 from functools import lru_cache
@@ -8,18 +8,17 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.gpus.fractions import GpuFraction, parse_gpu_fraction, scheduler_allows_fractions
-from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
-from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.stops.merging import PodRun
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife, SeenTime
 from ganger.report.job_index import JobIndex
-from ganger.report.pod_life import ON_NODE, PodLife, SeenTime
+from ganger.report.pod_gpus import TrackedPod
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
 
@@ -43,42 +42,63 @@ _decode: Final = msgspec.json.Decoder(_Manifest).decode
 
 
 class TrackedPods:
-    """Handles the events of Pods. `seen` is when the log saw the current event."""
+    def __init__(self, state: State, filing: JobIndex, nodes: TrackedNodes, follower: PodFollower) -> None:
+        self._state = state
+        self._filing = filing
+        self._nodes = nodes
+        self._follower = follower
 
-    def __init__(self, state: State, filing: JobIndex, nodes: TrackedNodes, seen: SeenTime) -> None:
-        self._state, self._filing, self._nodes, self.seen = state, filing, nodes, seen
+    @property
+    def seen(self) -> SeenTime:
+        """Return when the log saw the current event."""
+        return self._follower.seen
 
-    def on_pod_added(self, added: ev.PodAdded) -> None:
+    def follow(self, event: ev.Event) -> None:
+        """Pass an event on to the follower, and update the job of the life that it is about."""
+        change = event.payload
+        if type(change) is ev.BindingFailed:
+            self._close_gpu_period(change.pod)
+        life = self._follower.apply(event)
+        if life is None:
+            return
+        if type(change) is ev.PodAdded:
+            self._on_pod_added(change, life)
+        elif type(change) is ev.PodDeleted:
+            self._filing.remove_deleted_pod(f"Pod/{life.key}", event.at)
+        else:
+            tracked = self.recount(life)
+            if type(change) is ev.PodUpdated:
+                self._follow_owner_and_group(change, tracked)
+
+    def _close_gpu_period(self, key: str) -> None:
+        if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is not None:
+            job.pods[subject].set_gpus(job.pods[subject].gpus, self.seen.at)
+
+    def _on_pod_added(self, added: ev.PodAdded, life: PodLife) -> None:
         pod, metadata = self._state.pods[added.key], _decode(added.object).metadata
         fraction = (
             _parse_gpu_fraction(bytes(metadata.annotations)) if scheduler_allows_fractions(pod.spec) else None
         )
-        self.add_pod(pod, _parse_owners_and_labels(bytes(metadata.owners), pod.labels), fraction, added.times)
+        self.add_pod(pod, life, _parse_owners_and_labels(bytes(metadata.owners), pod.labels), fraction)
 
-    def add_pod(
-        self, pod: Pod, maker: OwnerMetadata, fraction: GpuFraction | None, times: ev.PodTimes | None = None
-    ) -> PodLife:
-        run = PodRun(name=pod.name, uid=pod.uid)
-        life = PodLife(maker, self.seen.log_or_object_time(pod.created_us), run, pod.group, fraction)
-        life.gpus = self._nodes.counts.of_pod(pod, fraction)
-        life.update_from_pod(pod, self.seen, times)
+    def add_pod(self, pod: Pod, life: PodLife, maker: OwnerMetadata, fraction: GpuFraction | None) -> None:
+        tracked = TrackedPod(life, maker, pod.group, fraction, self._nodes.counts.of_pod(pod, fraction))
         job = self._filing.find_or_create_job(pod.subject, maker)
         if not job.pods:
             job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
-        self._add_pod_gpu_need_to_job(job, life)
+        self._add_pod_gpu_need_to_job(job, tracked)
         if maker.owners:
             kind = maker.owners[0].kind
             job.is_service |= kind in _SERVING_OWNERS
             job.is_old_service |= kind == "DaemonSet" or _is_service_older_than_log(
                 job.subject, life.created, self.seen
             )
-        self._filing.add_member(pod.subject, life, job)
+        self._filing.add_member(pod.subject, tracked, job)
         if maker.owners:
             self._move_ownerless_group_to_job(pod)
-        return life
 
-    def _add_pod_gpu_need_to_job(self, job: TrackedJob, life: PodLife) -> None:
-        if (need := life.gpus.need) is not None and need not in job.asks and len(job.asks) < _MAX_NEEDS:
+    def _add_pod_gpu_need_to_job(self, job: TrackedJob, tracked: TrackedPod) -> None:
+        if (need := tracked.gpus.need) is not None and need not in job.asks and len(job.asks) < _MAX_NEEDS:
             job.asks += (need,)
             self._nodes.track_selected_labels((need,))
 
@@ -94,95 +114,56 @@ class TrackedPods:
             for subject in list(own.parts):
                 self._filing.reassign_member(subject, job)
 
-    def on_pod_updated(self, updated: ev.PodUpdated) -> None:
-        if (life := self.refresh_pod_from_state(updated.key, updated.times)) is None:
-            return
-        if updated.spared:
-            life.preempted = None
-            life.run.spare()
-        had_owner, pod = bool(life.maker.owners), self._state.pods[updated.key]
+    def _follow_owner_and_group(self, updated: ev.PodUpdated, tracked: TrackedPod) -> None:
+        pod = self._state.pods[updated.key]
+        had_owner = bool(tracked.maker.owners)
         if updated.object is not UNSET and not had_owner:
-            life.maker = _parse_owners_and_labels(bytes(_decode(updated.object).metadata.owners), pod.labels)
-        if updated.group not in (None, life.group) or (life.maker.owners and not had_owner):
-            life.group = updated.group or life.group
+            owners = bytes(_decode(updated.object).metadata.owners)
+            tracked.maker = _parse_owners_and_labels(owners, pod.labels)
+        if tracked.group != tracked.life.group or (tracked.maker.owners and not had_owner):
+            tracked.group = tracked.life.group
             self.reassign_pod_and_its_group(pod)
 
     def reassign_pod_and_its_group(self, pod: Pod) -> None:
         self._filing.reassign_member(pod.subject)
         self._move_ownerless_group_to_job(pod)
 
-    def refresh_pod_from_state(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
-        subject = f"Pod/{key}"
-        if (job := self._filing.job_of.get(subject)) is None:
-            return None
-        life, pod = job.pods[subject], self._state.pods[key]
-        stage, started = life.stage, life.started
-        was_leaving = life.is_leaving
-        job.counts.add(life, -1)
-        if life.bound is None:  # it may have got its node, or its claims
-            had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
+    def recount(self, life: PodLife) -> TrackedPod:
+        """Count a Pod again after a change of its life."""
+        job = self._filing.job_of[subject := f"Pod/{life.key}"]
+        tracked = job.pods[subject]
+        counted = tracked.stage, tracked.has_run, tracked.runs
+        job.counts.subtract(tracked)
+        if tracked.stage <= LifeStage.PENDING:  # it may have got its node, or its claims
+            had_gpus = tracked.gpus.need is not None
+            tracked.gpus = self._nodes.counts.of_pod(self._state.pods[life.key], tracked.fraction)
             if not had_gpus:
-                self._add_pod_gpu_need_to_job(job, life)
-        life.update_from_pod(pod, self.seen, times)
-        job.counts.add(life, 1)
-        if stage != life.stage or started != life.started:
-            if stage <= ON_NODE < life.stage and life.node:
-                job.cap_pod_end_times_at_job_end((life,))
-                job.accounts.record_if_preempted(life)
-            ended = life.released if life.is_exact else None
-            self._filing.mark_job_changed(
-                job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at
-            )
-        elif was_leaving != life.is_leaving:
-            self._filing.mark_job_changed(job, 0)
-        return life
-
-    def mark_pod_preempted(self, evicted: ev.PodEvicted) -> None:
-        if (life := self.refresh_pod_from_state(evicted.pod)) is not None and not evicted.released:
-            life.preempted = self.seen.log_or_object_time(evicted.at)
-
-    def update_preemption_from_condition(
-        self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved
-    ) -> None:
-        if verdict.status != "True":
-            if verdict.condition == DISRUPTION_TARGET:
-                life.preempted = None
-                life.run.withdraw_disruption()
-        elif verdict.reason in PREEMPTION_REASONS and life.preempted is None:
-            life.preempted = self.seen.log_or_object_time(verdict.since)
-            if life.stage > ON_NODE and life.node:  # its end was seen first
-                job.accounts.record_if_preempted(life)
-
-    def update_container_failures(self, key: str, stored: ReadObject | None) -> None:
-        """Update a Pod's container failures from its recorded status; None means that they have ended."""
-        if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is None:
-            return
-        life, status = job.pods[subject], {} if stored is None else stored.manifest["status"]
-        ran, could_not_start = life.runs_or_succeeded, life.cannot_start
-        job.counts.add(life, -1)
-        life.update_from_container_status(status, has_job_started=job.life.started is not None)
-        job.counts.add(life, 1)
-        if could_not_start and not life.cannot_start and life.stage == ON_NODE:
-            self.refresh_pod_from_state(key)
-        elif ran != life.runs_or_succeeded:
-            self._filing.mark_job_changed(job, 0)
+                self._add_pod_gpu_need_to_job(job, tracked)
+        job.counts.add(tracked)
+        if life.node and not life.has_room:
+            job.cap_pod_end_times_at_job_end((tracked,))
+            job.accounts.record_if_preempted(tracked)
+        if counted != (tracked.stage, tracked.has_run, tracked.runs):
+            changed = life.assigned if life.has_room else life.left
+            self._filing.mark_job_changed(job, changed or self.seen.at)
+        return tracked
 
     def recount_gpus(self, key: str) -> None:
         job = self._filing.job_of.get(subject := f"Pod/{key}")
-        if job is None or (life := job.pods[subject]).stage > ON_NODE:
+        if job is None or (tracked := job.pods[subject]).stage > LifeStage.LEAVING:
             return
-        if (gpus := self._nodes.counts.of_pod(self._state.pods[key], life.fraction)) != life.gpus:
-            job.counts.add(life, -1)
-            life.set_gpus(gpus, self.seen.at)
-            job.counts.add(life, 1)
-            self._add_pod_gpu_need_to_job(job, life)
+        if (gpus := self._nodes.counts.of_pod(self._state.pods[key], tracked.fraction)) != tracked.gpus:
+            job.counts.subtract(tracked)
+            tracked.set_gpus(gpus, self.seen.at)
+            job.counts.add(tracked)
+            self._add_pod_gpu_need_to_job(job, tracked)
             self._filing.mark_job_changed(job, self.seen.at)
 
     def recount_gpus_on_nodes(self, nodes: Collection[str]) -> None:
         for job in self._filing.jobs:
-            for subject, life in job.pods.items():
-                if life.node in nodes:
-                    self.recount_gpus(subject.partition("/")[2])
+            for tracked in job.pods.values():
+                if tracked.life.node in nodes:
+                    self.recount_gpus(tracked.life.key)
 
 
 def _is_service_older_than_log(subject: str, created: int, seen: SeenTime) -> bool:

@@ -3,12 +3,11 @@
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.taints import deliberate_eviction_keys
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.state import State
+from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.stops.signs import SubjectSign, signs_in, signs_in_object
 from ganger.report.job_index import JobIndex
@@ -16,12 +15,13 @@ from ganger.report.tracked_job import TrackedJob
 
 _GROUP_CREATIONS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded)
 TYPES_WITH_SIGNS: Final = frozenset(
-    {ev.PodUpdated, ev.PodEvicted, ev.VerdictObserved, ev.ObjectObserved, *_GROUP_CREATIONS}
+    {ev.PodUpdated, ev.PodDeleted, ev.PodEvicted, ev.VerdictObserved, ev.ObjectObserved, *_GROUP_CREATIONS}
 )
 
 
 class TrackedSigns:
-    def __init__(self, state: State, filing: JobIndex) -> None:
+    def __init__(self, state: State, filing: JobIndex, follower: PodFollower) -> None:
+        self._follower = follower
         self._state = state
         self._filing = filing
 
@@ -42,25 +42,9 @@ class TrackedSigns:
         for subject, uid, sign in signs:
             kind, _, key = subject.partition("/")
             if kind == POD.name:
-                self._add_pod_sign(subject, uid, sign)
-            elif (job := self._job_of_object(kind, key, uid)) and sign not in job.stops.signs:
-                job.stops.signs += (sign,)
-
-    def _add_pod_sign(self, subject: str, uid: str, sign: StopSign) -> None:
-        run = self._filing.find_pod_run(subject, uid)
-        if run is None:
-            return
-        is_first_eviction = sign.cause is StopCause.EVICTED and all(
-            each.cause is not StopCause.EVICTED for each in run.signs
-        )
-        if is_first_eviction and run.node in self._state.node_records:
-            run.was_cordoned = self._state.nodes.facts(run.node).unschedulable
-        is_first_taint = sign.detail == StopDetail.TAINT and all(
-            each.detail != StopDetail.TAINT for each in run.signs
-        )
-        if is_first_taint and run.node in self._state.node_records:
-            run.evicting_taints = deliberate_eviction_keys(self._state.nodes.facts(run.node).taints)
-        run.add_sign(sign)
+                self._follower.add_sign(key, uid, sign)
+            elif (job := self._job_of_object(kind, key, uid)) and sign not in job.signs:
+                job.signs += (sign,)
 
     def _job_of_object(self, kind: str, key: str, uid: str) -> TrackedJob | None:
         """Return the job of an object whose `kind` lacks its API group; None for another uid."""

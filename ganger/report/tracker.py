@@ -27,14 +27,19 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.lives.demand import (
+    PARSE_ERRORS,
+    QUEUED_KINDS,
+)
+from ganger.domain.workloads.lives.follower import NodeTrouble, PodFollower, set_owner
 from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_gated_by_queue
-from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
+from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
+from ganger.history.gaps import has_lost_pods
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex, OpenJobs
-from ganger.report.job_parts import PARSE_ERRORS, QUEUED_KINDS, TemplateGpus, TrackedPart
-from ganger.report.pod_life import SeenTime
+from ganger.report.job_parts import TemplateGpus, TrackedPart
+from ganger.report.job_stops import with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
@@ -54,7 +59,8 @@ class _Checkpoint(msgspec.Struct):
     nodes: NodeSteps = msgspec.field(default_factory=NodeSteps)
     closed: list[JobRow] = []
     begins: int = 0
-    """The time from which the log has all events."""
+    """The time from which the log has all events of Pods."""
+    node_troubles: dict[str, NodeTrouble] = {}
 
 
 def drop_periods_from_checkpoint(saved: bytes, ended_by: int) -> bytes:
@@ -79,12 +85,14 @@ class JobTracker:
     ) -> None:
         self.state = state
         self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
-        self._filing = JobIndex(state, kept.open)
+        self.follower = PodFollower(state.observed, kept.node_troubles)
+        self.follower.move_to(state.at)
+        self._filing = JobIndex(state, kept.open, self.follower)
         self._nodes = TrackedNodes(state, kept.nodes)
-        self._pods = TrackedPods(state, self._filing, self._nodes, self._observation_time(state.at))
+        self._pods = TrackedPods(state, self._filing, self._nodes, self.follower)
         self._parts = TrackedParts(state, self._filing, self._nodes, self._pods)
         self._notes = self._handlers_by_type()
-        self._signs = TrackedSigns(state, self._filing)
+        self._signs = TrackedSigns(state, self._filing, self.follower)
         self._counts_stops = counts_stops
         if saved is None and state.position:
             kept.begins = state.at
@@ -104,7 +112,7 @@ class JobTracker:
         copies = [job.mutable_copy() for job in self._filing.jobs if job.counts_in_report]
         for job in copies:
             if job.id in self._kept.open.unsettled:
-                job.recompute_stage_and_demand(self._time_of_change(job))
+                job.recompute_stage_and_demand(self.follower.seen.at)
         return list(map(self._build_row, copies))
 
     def row_id_of(self, record: Pod | Group) -> str | None:
@@ -127,20 +135,11 @@ class JobTracker:
         is_watched = bool(self._pods.seen.slack)
         if is_watched and job.missing_past is not None:
             # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
-            return job.with_stops(row, is_complete=True, after=job.missing_past.until)
-        return job.with_stops(row, is_complete=is_watched and row.created + SECOND > self._kept.begins)
-
-    def _time_of_change(self, job: TrackedJob) -> int:
-        """Return the log's time; in a list of objects, the last time that the job's objects give."""
-        seen = self._pods.seen
-        return seen.at if seen.slack else job.changed
+            return with_stops(row, job, is_complete=True, after=job.missing_past.until)
+        return with_stops(row, job, is_complete=is_watched and row.created + SECOND > self._kept.begins)
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
-
-    def _observation_time(self, at: int) -> SeenTime:
-        is_list = self.state.observed is not None and self.state.observed.source == "objects"
-        return SeenTime(at, 0) if is_list else SeenTime(at)
 
     def _load_initial_state(self, cluster: Cluster) -> None:
         """Start tracking the nodes, jobs, groups and Pods that exist where the log begins."""
@@ -152,7 +151,9 @@ class JobTracker:
         positions += [each.manifest for each in groups] + [each.manifest for each in annotated]
         manifests = cluster.manifests_at(positions) if positions else {}
         for name, node in state.node_records.items():
-            self._nodes.record_node_readiness(name, msgspec.json.encode(manifests[node.manifest]))
+            manifest = msgspec.json.encode(manifests[node.manifest])
+            self._nodes.record_node_readiness(name, manifest)
+            self.follower.read_node(name, manifest)
         self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():
@@ -162,11 +163,12 @@ class JobTracker:
         for pod, maker in OwnerLookup(cluster.manifests_at, {}).pair_with_owners(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")
-            life = self._pods.add_pod(pod, maker, parse_gpu_fraction(annotations))
-            if (said := pod.disruption) and said.status == "True" and said.reason in PREEMPTION_REASONS:
-                life.preempted = said.since
-        for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
-            self._pods.update_container_failures(key, found)
+            life = self.follower.add_stored_pod(pod, state.at)
+            for owner in maker.owners[:1]:
+                set_owner(life, owner.kind, owner.name)
+            if (trouble := state.read_objects.get(POD_STATUS.name, {}).get(pod.key)) is not None:
+                self.follower.read_containers(pod.key, trouble.manifest["status"])
+            self._pods.add_pod(pod, life, maker, parse_gpu_fraction(annotations))
         if self._counts_stops:
             self._signs.read_stored_objects()
         self._mark_missing_past(groups)
@@ -184,22 +186,23 @@ class JobTracker:
 
     def _yield_then_handle_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
         """Yield `events`, and call the handler of each after `fold` has applied it."""
-        pods, notes = self._pods, self._notes
+        follower = self.follower
         for event in events:
-            if event.at != pods.seen.at:
+            if event.at != follower.seen.at:
                 self._update_and_close_changed_jobs()
-                pods.seen = self._observation_time(event.at)
+                follower.move_to(event.at)
                 self._kept.begins = self._kept.begins or event.at
             yield event
-            if (note := notes.get(type(event.payload))) is not None:
+            self._pods.follow(event)
+            if (note := self._notes.get(type(event.payload))) is not None:
                 note(event.payload)
-                if self._counts_stops and type(event.payload) in TYPES_WITH_SIGNS:
-                    self._signs.read_event(event)
+            if self._counts_stops and type(event.payload) in TYPES_WITH_SIGNS:
+                self._signs.read_event(event)
 
     def _update_and_close_changed_jobs(self) -> None:
         kept = self._kept.open
         for job in [kept.jobs[each] for each in kept.unsettled]:
-            job.recompute_stage_and_demand(self._time_of_change(job))
+            job.recompute_stage_and_demand(self.follower.seen.at)
             if job.life.bound is not None and not job.namespace_labels:
                 job.namespace_labels = self._namespace_labels(job)
             if job.life.ended is not None and (not (job.pods or job.parts) or self._has_ended_for_good(job)):
@@ -219,24 +222,17 @@ class JobTracker:
     # The events
 
     def _handlers_by_type(self) -> dict[type, Callable[[Any], object]]:
-        pods, parts = self._pods, self._parts
+        parts = self._parts
         handlers: dict[tuple[type, ...], Callable[[Any], object]] = {
-            (ev.PodAdded,): pods.on_pod_added,
-            (ev.PodUpdated,): pods.on_pod_updated,
-            (ev.PodEvicted,): pods.mark_pod_preempted,
-            (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed): (
-                lambda changed: pods.refresh_pod_from_state(changed.pod)
-            ),
             (ev.PodGroupAdded, ev.PodGroupUpdated): parts.add_or_update_group,
             (ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated): parts.add_or_update_group,
-            (ev.PodDeleted,): lambda gone: self._remove_deleted_object(POD.name, gone.key),
             (ev.PodGroupDeleted, ev.CompositePodGroupDeleted): lambda gone: self._remove_deleted_object(
                 ev.kind_of(gone), gone.key
             ),
             (ev.ObjectGone,): lambda gone: self._remove_deleted_object(gone.kind, gone.key),
-            (ev.ObjectObserved,): self._apply_observed_object,
-            (ev.VerdictObserved,): self._apply_observed_condition,
-            (ev.ClusterObserved,): self._apply_cluster_observed,
+            (ev.ObjectObserved,): parts.add_or_update_job_object,
+            (ev.VerdictObserved,): parts.update_admission_from_condition,
+            (ev.NotWatched,): self._note_gap,
             (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._update_node_capacity,
             (
                 ev.ResourceSliceAdded,
@@ -245,7 +241,7 @@ class JobTracker:
             ): self._recount_gpus_for_slice,
             (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._recount_gpus_for_claim,
             (ev.ResourceClaimTemplateAdded,): lambda added: parts.recount_jobs_lacking_claims(added.key),
-            (ev.SchedulerConfigured,): self._recount_all_gpus,
+            (ev.SchedulerConfigured, ev.ClusterObserved): self._recount_all_gpus,
             (ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
                 lambda seen: self._recount_node_gpus(sorted(self.state.node_records), seen)
             ),
@@ -253,28 +249,11 @@ class JobTracker:
         return {each: note for types, note in handlers.items() for each in types}
 
     def _remove_deleted_object(self, kind: str, key: str) -> None:
-        if kind == POD_STATUS.name:
-            self._pods.update_container_failures(key, None)
-        else:
-            self._filing.remove_deleted_member(f"{kind}/{key}", self._pods.seen.at)
+        self._filing.remove_deleted_part(f"{kind}/{key}", self.follower.seen.at)
 
-    def _apply_observed_object(self, seen: ev.ObjectObserved) -> None:
-        if seen.kind == POD_STATUS.name:
-            self._pods.update_container_failures(seen.key, self.state.read_objects[seen.kind][seen.key])
-        else:
-            self._parts.add_or_update_job_object(seen)
-
-    def _apply_observed_condition(self, verdict: ev.VerdictObserved) -> None:
-        if (job := self._filing.job_of.get(verdict.subject)) is None:
-            return
-        if verdict.subject in job.pods:
-            self._pods.update_preemption_from_condition(job, job.pods[verdict.subject], verdict)
-        else:
-            self._parts.update_admission_from_condition(job, job.parts[verdict.subject], verdict)
-
-    def _apply_cluster_observed(self, observed: ev.ClusterObserved) -> None:
-        self._pods.seen = self._observation_time(self._pods.seen.at)
-        self._recount_all_gpus(observed)
+    def _note_gap(self, gap: ev.NotWatched) -> None:
+        if has_lost_pods(gap):
+            self._kept.begins = max(self._kept.begins, gap.until or self.follower.seen.at)
 
     def _recount_all_gpus(self, cause: ev.ClusterObserved | ev.SchedulerConfigured) -> None:
         """Recount the GPUs of all nodes and Pods, since `cause` may have changed `gpu_resources`."""
@@ -338,8 +317,8 @@ class TrackedParts:
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
         part = TrackedPart(
-            OwnerMetadata.from_metadata(manifest["metadata"]),
-            self._pods.seen.log_or_object_time(group.created_us),
+            maker=OwnerMetadata.from_metadata(manifest["metadata"]),
+            created=self._pods.seen.log_or_object_time(group.created_us),
             is_group=True,
         )
         job = filing.find_or_create_job(subject, part.maker)
@@ -379,28 +358,24 @@ class TrackedParts:
             return
         part = job.parts[group.subject]
         with suppress(*PARSE_ERRORS):  # `why` says what is wrong; the verdicts still count
-            for at in part.update_from_queue_status(kind, stored, seen):
+            for at in part.update_from_queue_status(kind, stored.body, seen):
                 job.record_queue_preemption(at, key)
         self._filing.mark_job_changed(
             job, 0 if part.created < seen.at and job.accounts.wants_since is None else seen.at
         )
 
-    def update_admission_from_condition(
-        self, job: TrackedJob, part: TrackedPart, verdict: ev.VerdictObserved
-    ) -> None:
-        seen = self._pods.seen
-        at = seen.log_or_object_time(verdict.since)
-        if verdict.condition == ADMITTED:
-            holds = verdict.status != "True"
-            if verdict.reason in PREEMPTION_REASONS and part.admitted and not part.holds:
-                part.preemptions += 1
-                job.record_queue_preemption(at, verdict.subject.partition("/")[2])
-        elif (verdict.scheduler, verdict.condition) == (KAI_SCHEDULER, SCHEDULED):
-            holds = is_gated_by_queue(verdict.reason)
-        else:
+    def update_admission_from_condition(self, verdict: ev.VerdictObserved) -> None:
+        job = self._filing.job_of.get(verdict.subject)
+        if job is None or (part := job.parts.get(verdict.subject)) is None:
             return
-        if part.holds != holds:
-            part.set_gated(holds, seen)
+        at = self._pods.seen.log_or_object_time(verdict.since)
+        was_held = part.holds
+        is_preemption = verdict.condition == ADMITTED and verdict.reason in PREEMPTION_REASONS
+        if is_preemption and part.admitted and not was_held:
+            part.preemptions += 1
+            job.record_queue_preemption(at, verdict.subject.partition("/")[2])
+        part.update_from_verdict(verdict, self._pods.seen)
+        if part.holds != was_held:
             self._filing.mark_job_changed(job, at)
 
     # The objects of jobs
@@ -411,10 +386,10 @@ class TrackedParts:
         elif is_job_kind(seen.kind):
             subject, stored = f"{seen.kind}/{seen.key}", self._state.read_objects[seen.kind][seen.key]
             if stored.arrival == stored.revision:
-                self._filing.remove_deleted_member(subject, self._pods.seen.at)
+                self._filing.remove_deleted_part(subject, self._pods.seen.at)
                 self.add_job_object(seen.kind, stored)
             elif (job := self._filing.job_of.get(subject)) and job.parts[subject].detect_relevant_change(
-                seen.kind, stored
+                seen.kind, stored.body
             ):
                 self._apply_job_object_change(job, job.parts[subject], seen.kind, stored.manifest)
 
@@ -443,8 +418,8 @@ class TrackedParts:
             return
         subject, short_subject = f"{kind}/{stored.key}", f"{word}/{stored.key}"
         part = TrackedPart(
-            OwnerMetadata((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()),
-            seen.at,
+            maker=OwnerMetadata((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()),
+            created=seen.at,
             is_group=False,
         )
         with suppress(ValueError):  # a file can have any text there, which is then ignored
@@ -453,7 +428,7 @@ class TrackedParts:
             )
         # It may have had other Pods.
         part.is_standing = part.created < seen.at and short_subject.startswith(SERVICE_PREFIXES)
-        part.detect_relevant_change(kind, stored)
+        part.detect_relevant_change(kind, stored.body)
         self._update_part_from_manifest(part, kind, manifest)
         job = self._filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject in (short_subject, subject) and job.uid == stored.uid
@@ -468,7 +443,7 @@ class TrackedParts:
     def _update_part_from_manifest(self, part: TrackedPart, kind: str, manifest: Mapping[str, Any]) -> bool:
         """Update `part` from `manifest`; return whether the job was just scaled to zero."""
         with suppress(*PARSE_ERRORS):  # `why` says what is wrong with it; its Pods still count
-            is_scaled_to_zero = part.update_from_job_manifest(
+            is_scaled_to_zero = part.update_with_gpus(
                 self._gpus, readers_in(self._state)[kind], manifest, self._pods.seen
             )
             if part.lacks_claim:

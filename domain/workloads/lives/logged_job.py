@@ -61,9 +61,13 @@ class LoggedJob:
         created = min([self._created, *(pod.created for pod in pods)])
         if created == LATEST:
             return JobLife((), None, None, stops)
-        parts = self._parts.values()
-        over = reported_end(parts) or self._deleted
-        return job_life(pods, self.demands, stops, created=created, over=over, ran=reported_start(parts))
+        ran = reported_start(self._parts.values())
+        return job_life(pods, self.demands, stops, created=created, over=self.over, ran=ran)
+
+    @property
+    def over(self) -> int | None:
+        """Return when the job's own object ended or was deleted."""
+        return reported_end(self._parts.values()) or self._deleted
 
     def _apply(self, change: ev.Payload) -> bool:
         """Follow an event. Return whether it is about a part."""

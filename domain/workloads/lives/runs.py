@@ -87,6 +87,12 @@ class JobLife(NamedTuple):
     started: int | None
     stops: Sequence[Stop]
 
+    @property
+    def over(self) -> int | None:
+        """Return since when the job wants no Pods any more; None if it does."""
+        is_over = self.periods and self.periods[-1].activity is Activity.IDLE
+        return self.periods[-1].since if is_over else None
+
     def runs(self) -> list[Run]:
         runs = []
         waited = first_stop = 0

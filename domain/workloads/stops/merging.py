@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.findings.stops import (
@@ -27,6 +26,8 @@ from ganger.domain.findings.stops import (
     StopSign,
 )
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.lives.members import members_of
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 
 _SAME_MOMENT_US: Final = 2 * SECOND
@@ -49,99 +50,46 @@ _DISRUPTIONS: Final = (
 )
 """The most specific cause is the first."""
 _BY_QUEUE: Final = (StopCause.PREEMPTED_BY_QUEUE, StopCause.EVICTED_BY_QUEUE)
+_ENDS_OF_NODES: Final = (StopCause.NODE_LOST, StopCause.SCALED_DOWN, StopCause.DRAINED)
 _REACTIONS: Final = (StopCause.RESTARTED_BY_OPERATOR, StopCause.EVICTED_BY_QUEUE)
 
 
-class PodRun(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """The time of one Pod on its node. A Pod that never had a node has no run.
-
-    Times are in microseconds, and None if they are unknown. Call the methods in the order of the log.
-    """
-
-    name: str
-    uid: str = ""
-    node: str = ""
-    bound: int | None = None
-    started: int | None = None
-    ended: int | None = None
-    """When its deletion began, or when it failed or succeeded: the first of these. None while it runs."""
-    was_deleted: bool = False
-    """Whether a deletion ended it."""
-    has_succeeded: bool = False
-    """Whether its success ended it."""
-    was_cordoned: bool = False
-    """Whether its node was cordoned when it was evicted."""
-    evicting_taints: tuple[str, ...] = ()
-    """The keys of its node's NoExecute taints when it was evicted for one, unless the node was down."""
-    signs: tuple[StopSign, ...] = ()
-
-    def add_sign(self, sign: StopSign) -> None:
-        """Keep a new sign, unless it is the exit code of a container that the Pod's deletion has killed."""
-        follows_deletion = self.was_deleted and sign.at > (self.ended or 0) - SECOND
-        if not (follows_deletion and sign.cause in FAILURES) and sign not in self.signs:
-            self.signs = (*self.signs, sign)
-
-    def withdraw_disruption(self) -> None:
-        """Forget an announced disruption, since the Pod's condition DisruptionTarget has become False."""
-        if self.ended is None:
-            self.signs = tuple(sign for sign in self.signs if sign.cause in FAILURES)
-
-    def spare(self) -> None:
-        """Let the run go on, since its eviction was called off."""
-        self.ended = None
-        self.was_deleted = False
-        self.withdraw_disruption()
-
-    def end(self, at: int, *, was_deleted: bool = False, has_succeeded: bool = False) -> None:
-        """Note the Pod's end, unless it has already ended."""
-        if self.ended is None:
-            self.ended = at
-            self.was_deleted = was_deleted
-            self.has_succeeded = has_succeeded
-
-
 class _Incident(NamedTuple):
-    """A disruption or failure of one Pod, or of the whole job if `run` is None."""
+    """A disruption or failure of one Pod, or of the whole job if `life` is None."""
 
     at: int
     sign: StopSign
-    run: PodRun | None = None
+    life: PodLife | None = None
     is_in_place: bool = False
     """Whether the Pod stayed, and restarted its container."""
 
     @property
     def source(self) -> tuple[str, ...]:
         """What can go down only once in a stop."""
-        if self.run is None:
+        if self.life is None:
             return (self.sign.cause, self.sign.said.reason if self.sign.said else "")
-        return (self.run.name, self.run.uid, self.sign.container)
+        return (self.life.name, self.life.uid, self.sign.container)
 
 
-class _RunIndex:
-    """The runs of a job, sorted by their times, so that no stop needs a search of all runs."""
+class _LifeIndex:
+    """The lives of a job's Pods, sorted by their times, so that no stop needs a search of all lives."""
 
-    def __init__(self, runs: Iterable[PodRun], *, is_complete: bool) -> None:
-        self.is_complete = is_complete
-        self.runs = sorted(runs, key=lambda run: (run.bound or 0, run.name))
-        self._bindings = [run.bound or 0 for run in self.runs]
-        self._by_end = sorted(self.runs, key=_end_of)
-        self._starts = sorted(start for run in self.runs if (start := _start_of(run)) is not None)
-        self._longest = list(accumulate(self.runs, _two_longest_on_different_nodes, initial=list[PodRun]()))
-        self._periods = sorted(_period_starts(self.runs))
-
-    def start_of_period(self, start: int) -> int:
-        """Return since when the job had Pods without a pause, given the start of a Pod."""
-        return self._periods[max(bisect_right(self._periods, start) - 1, 0)]
+    def __init__(self, lives: Iterable[PodLife]) -> None:
+        self.lives = sorted(lives, key=lambda life: (life.bound or 0, life.name))
+        self._bindings = [life.bound or 0 for life in self.lives]
+        self._by_end = sorted(self.lives, key=_end_of)
+        self._starts = sorted(start for life in self.lives if (start := _start_of(life)) is not None)
+        self._longest = list(accumulate(self.lives, _two_longest_on_different_nodes, initial=list[PodLife]()))
 
     def has_binding(self, after: int, until: int) -> bool:
         return bisect_right(self._bindings, until) > bisect_right(self._bindings, after)
 
-    def survivors(self, bound_by: int, until: int) -> list[PodRun]:
-        """Return up to two runs on different nodes that lasted from `bound_by` to `until`."""
+    def survivors(self, bound_by: int, until: int) -> list[PodLife]:
+        """Return up to two lives on different nodes that lasted from `bound_by` to `until`."""
         longest = self._longest[bisect_right(self._bindings, bound_by)]
-        return [run for run in longest if _end_of(run) >= until]
+        return [life for life in longest if _end_of(life) >= until]
 
-    def ended_between(self, since: int, before: int) -> list[PodRun]:
+    def ended_between(self, since: int, before: int) -> list[PodLife]:
         first = bisect_left(self._by_end, since, key=_end_of)
         return self._by_end[first : bisect_left(self._by_end, before, key=_end_of)]
 
@@ -150,29 +98,19 @@ class _RunIndex:
         return self._starts[index] if index < len(self._starts) else _NEVER
 
 
-def _period_starts(runs: Sequence[PodRun]) -> Iterator[int]:
-    """Yield the start of each run before which the job had no Pod on a node."""
-    last_end = -_NEVER
-    for run in runs:
-        if (start := _start_of(run)) is not None:
-            if (run.bound or start) > last_end + _SAME_MOMENT_US:
-                yield start
-            last_end = max(last_end, _end_of(run))
-
-
-def _two_longest_on_different_nodes(longest: list[PodRun], run: PodRun) -> list[PodRun]:
-    if run.bound is None:
+def _two_longest_on_different_nodes(longest: list[PodLife], life: PodLife) -> list[PodLife]:
+    if life.bound is None:
         return longest
-    first, *others = sorted([*longest, run], key=_end_of, reverse=True)
+    first, *others = sorted([*longest, life], key=_end_of, reverse=True)
     return [first, *(each for each in others if each.node != first.node)][:2]
 
 
-def _start_of(run: PodRun) -> int | None:
-    return run.bound if run.started is None else run.started
+def _start_of(life: PodLife) -> int | None:
+    return life.bound if life.started is None else life.started
 
 
-def _end_of(run: PodRun) -> int:
-    return _NEVER if run.ended is None else run.ended
+def _end_of(life: PodLife) -> int:
+    return _NEVER if life.ended is None else life.ended
 
 
 def _first_subject(sign: StopSign) -> str | None:
@@ -180,31 +118,41 @@ def _first_subject(sign: StopSign) -> str | None:
 
 
 def merge_signs(
-    runs: Iterable[PodRun],
+    lives: Iterable[PodLife],
     job_signs: Iterable[StopSign] = (),
     *,
     is_complete: bool = False,
     has_one_pod: bool = False,
+    over: int | None = None,
     find_preemptor: Callable[[StopSign], str | None] = _first_subject,
 ) -> JobStops:
     """Return the stops of a job. `job_signs` are those of its own objects, Workloads and groups.
 
-    Signs may repeat, and have any order. `is_complete` says that `runs` has each Pod that ever had a node;
+    Signs may repeat, and have any order. `is_complete` says that `lives` has each Pod that ever had a node;
     then a sign about the whole job counts only if the job had such a Pod at that time. `has_one_pod`
-    says that its Pods ran in turn, which a dump does not show for deleted Pods.
+    says that its Pods ran in turn, which a dump does not show for deleted Pods. After the time `over`, the
+    job had ended, and so could not be stopped.
     """
-    runs = list(runs)
+    every = list(lives)
+    lives = [
+        life for life in every if life.node or not life.phase
+    ]  # without a phase, only its Events are known
     job_signs = sorted(job_signs, key=lambda sign: sign.at)
-    incidents = [incident for run in runs if run.signs for incident in _incidents_of_pod(run)]
+    incidents = [incident for life in lives if life.signs for incident in _incidents_of_pod(life)]
     if not incidents and not job_signs:
         return JobStops(is_complete=is_complete)
-    index = _RunIndex(runs, is_complete=is_complete)
+    index = _LifeIndex(lives)
     incidents.extend(
-        each for each in _incidents_of_job(job_signs, runs) if not is_complete or _has_hit_pods(each, index)
+        each for each in _incidents_of_job(job_signs, lives) if not is_complete or _has_hit_pods(each, index)
     )
     incidents = sorted(_with_early_node_losses(incidents), key=_incident_order)
     groups = _group_incidents(incidents, index, has_one_pod=has_one_pod)
-    stops = tuple(_stops_of_groups(groups, index, find_preemptor))
+    groups = [group for group in groups if over is None or group[0].at < over + _SAME_MOMENT_US]
+    member_names = {life.uid: member[0].name for member in members_of(every) for life in member if life.uid}
+    stops = tuple(
+        replace(stop, member=member_names.get(stop.pod_uid, stop.pod))
+        for stop in _stops_of_groups(groups, index, find_preemptor)
+    )
     if undated := _undated_failures(incidents):
         # Each of these may have begun a new run.
         stops = tuple(replace(stop, ran_for=None) for stop in stops)
@@ -213,21 +161,22 @@ def merge_signs(
     return JobStops(stops=stops, undated=tuple(sorted(undated.items())), is_complete=is_complete)
 
 
-def _incidents_of_pod(run: PodRun) -> Iterator[_Incident]:
-    signs = sorted(run.signs, key=lambda sign: sign.at)
+def _incidents_of_pod(life: PodLife) -> Iterator[_Incident]:
+    signs = sorted(life.signs, key=lambda sign: sign.at)
     failures = [sign for sign in signs if sign.cause in FAILURES]
     if any(sign.is_no_stop for sign in failures):
         failures = [sign for sign in failures if sign.container and not sign.is_no_stop]
-    if disruption := _disruption_of(run, signs):
-        yield _Incident(_exact_time(disruption, run), disruption, run)
+    if disruption := _disruption_of(life, signs):
+        if not (life.is_daemon and disruption.cause in _ENDS_OF_NODES):
+            yield _Incident(_exact_time(disruption, life), disruption, life)
         # A kubelet kills the containers first, and sets the Pod's condition afterwards.
         failures = [sign for sign in failures if sign.at < disruption.at - _SAME_MOMENT_US]
     distinct = _distinct_failures(list(_without_repeated_restarts(failures)))
-    has_failed = run.ended is not None and not (run.was_deleted or run.has_succeeded or disruption)
+    has_failed = life.ended is not None and not (life.was_deleted or life.has_succeeded or disruption)
     for sign in distinct:
         is_final = has_failed and sign is distinct[-1]
         told = _node_loss_by_reboot(sign, signs) if sign.detail == StopDetail.REBOOT else sign
-        yield _Incident(_exact_time(told, run), told, run, is_in_place=not is_final)
+        yield _Incident(_exact_time(told, life), told, life, is_in_place=not is_final)
 
 
 def _node_loss_by_reboot(ended: StopSign, signs: Sequence[StopSign]) -> StopSign:
@@ -237,26 +186,26 @@ def _node_loss_by_reboot(ended: StopSign, signs: Sequence[StopSign]) -> StopSign
     return replace(ended, cause=StopCause.NODE_LOST, at=silent_since or ended.at)
 
 
-def _disruption_of(run: PodRun, signs: Sequence[StopSign]) -> StopSign | None:
+def _disruption_of(life: PodLife, signs: Sequence[StopSign]) -> StopSign | None:
     """Return what ended the Pod from outside, with the most specific cause; None if nothing did."""
-    if run.ended is None or run.has_succeeded:
+    if life.ended is None or life.has_succeeded:
         return None
-    recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= run.ended - SLOW_END_US]
-    silent_since = _last_qualifier_time(recent, StopCause.NODE_LOST)
+    recent = [sign for sign in signs if sign.cause not in FAILURES and sign.at >= life.ended - SLOW_END_US]
+    silent_since = life.node_lost or _last_qualifier_time(recent, StopCause.NODE_LOST)
     if refused_at := _last_qualifier_time(recent, StopCause.SCALED_DOWN):
         recent = [sign for sign in recent if sign.cause is not StopCause.SCALED_DOWN or sign.at > refused_at]
     recent = [sign for sign in recent if not sign.is_no_stop]
-    if not recent or recent[0].at > run.ended + _SAME_MOMENT_US:
+    if not recent or recent[0].at > life.ended + _SAME_MOMENT_US:
         return None
-    timely = [sign for sign in recent if sign.at <= run.ended + _SAME_STOP_US]
+    timely = [sign for sign in recent if sign.at <= life.ended + _SAME_STOP_US]
     sign = replace(_most_specific(timely), at=recent[0].at)
-    if sign.cause is StopCause.EVICTED and run.was_cordoned and sign.detail != StopDetail.SHUFFLE:
+    if sign.cause is StopCause.EVICTED and life.was_cordoned and sign.detail != StopDetail.SHUFFLE:
         return replace(sign, cause=StopCause.DRAINED)
     if sign.cause is StopCause.NODE_LOST and silent_since:
-        # A Pod tolerates a silent node for some minutes before it is evicted.
+        # Kubernetes ends the Pods of a silent or deleted node only after some time.
         return replace(sign, at=min(sign.at, silent_since))
-    if sign.detail == StopDetail.TAINT and run.evicting_taints:
-        return replace(sign, cause=StopCause.EVICTED, detail_names=run.evicting_taints)
+    if sign.detail == StopDetail.TAINT and life.evicting_taints:
+        return replace(sign, cause=StopCause.EVICTED, detail_names=life.evicting_taints)
     return sign
 
 
@@ -269,11 +218,15 @@ def _with_early_node_losses(incidents: Sequence[_Incident]) -> Iterator[_Inciden
     failures = sorted(each.at for each in incidents if each.sign.cause in FAILURES)
     for incident in incidents:
         at = incident.at
-        run = incident.run
+        life = incident.life
         is_lost = incident.sign.cause is StopCause.NODE_LOST
         is_reboot = incident.sign.detail == StopDetail.REBOOT
-        if run and is_lost and (is_reboot or _last_qualifier_time(run.signs, StopCause.NODE_LOST)):
-            first = bisect_right(failures, max(at - _SAME_STOP_US, run.bound or 0))
+        if (
+            life
+            and is_lost
+            and (is_reboot or life.node_lost or _last_qualifier_time(life.signs, StopCause.NODE_LOST))
+        ):
+            first = bisect_right(failures, max(at - _SAME_STOP_US, life.bound or 0))
             at = min([at, *failures[first : first + 1]])
         yield incident._replace(at=at)
 
@@ -297,10 +250,10 @@ def _most_specific(signs: Sequence[StopSign]) -> StopSign:
     )
 
 
-def _exact_time(sign: StopSign, run: PodRun) -> int:
+def _exact_time(sign: StopSign, life: PodLife) -> int:
     """Return the time of the Pod's end if the sign has that time in whole seconds; else the sign's time."""
-    at = _end_of(run) if 0 <= _end_of(run) - sign.at < SECOND else sign.at
-    return max(at, run.bound or 0)
+    at = _end_of(life) if 0 <= _end_of(life) - sign.at < SECOND else sign.at
+    return max(at, life.bound or 0)
 
 
 def _without_repeated_restarts(signs: Iterable[StopSign]) -> Iterator[StopSign]:
@@ -329,7 +282,7 @@ def _distinct_failures(signs: Sequence[StopSign]) -> list[StopSign]:
     ]
 
 
-def _has_hit_pods(incident: _Incident, index: _RunIndex) -> bool:
+def _has_hit_pods(incident: _Incident, index: _LifeIndex) -> bool:
     """Whether Pods were on nodes at a sign about the whole job. A scheduler can withdraw its sign."""
     at = incident.at
     if incident.sign.cause in _BY_QUEUE:
@@ -339,8 +292,8 @@ def _has_hit_pods(incident: _Incident, index: _RunIndex) -> bool:
     return bool(index.ended_between(at - _SAME_MOMENT_US, at + _SAME_STOP_US))
 
 
-def _incidents_of_job(signs: Sequence[StopSign], runs: Iterable[PodRun]) -> Iterator[_Incident]:
-    explained = {run.name for run in runs if run.signs or run.was_deleted}
+def _incidents_of_job(signs: Sequence[StopSign], lives: Iterable[PodLife]) -> Iterator[_Incident]:
+    explained = {life.name for life in lives if life.signs or life.was_deleted}
     dated_causes = {sign.cause for sign in signs if not sign.is_counter}
     for sign in dict.fromkeys(signs):
         if sign.is_counter and (not sign.at or sign.cause in dated_causes):
@@ -360,13 +313,13 @@ def _incident_order(incident: _Incident) -> tuple[int, bool, bool, tuple[str, ..
 
 
 def _group_incidents(
-    incidents: Iterable[_Incident], index: _RunIndex, *, has_one_pod: bool
+    incidents: Iterable[_Incident], index: _LifeIndex, *, has_one_pod: bool
 ) -> list[list[_Incident]]:
     groups: list[list[_Incident]] = []
     seen: dict[tuple[str, ...], StopSign] = {}
     for incident in incidents:
         earlier = seen.get(incident.source)
-        is_repeat = earlier is not None and (incident.run is not None or incident.sign.count > earlier.count)
+        is_repeat = earlier is not None and (incident.life is not None or incident.sign.count > earlier.count)
         if has_one_pod and groups:
             is_repeat |= _is_of_later_pod(incident, groups[-1][0])
         if not groups or is_repeat or not _is_part_of_stop(incident, groups[-1][0], index):
@@ -378,27 +331,27 @@ def _group_incidents(
 
 
 def _is_of_later_pod(incident: _Incident, first: _Incident) -> bool:
-    if incident.run is None or first.run is None or incident.run.bound is not None:
+    if incident.life is None or first.life is None or incident.life.bound is not None:
         return False
     if incident.sign.preemptor and first.sign.preemptor:
         return incident.sign.preemptor != first.sign.preemptor
-    return incident.run.name != first.run.name and incident.at - first.at > _SAME_MOMENT_US
+    return incident.life.name != first.life.name and incident.at - first.at > _SAME_MOMENT_US
 
 
-def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) -> bool:
+def _is_part_of_stop(incident: _Incident, first: _Incident, index: _LifeIndex) -> bool:
     """Whether an incident belongs to the stop that began with `first`."""
     cause = incident.sign.cause
     delay = incident.at - first.at
-    if incident.run is not None and (incident.run.bound or 0) > first.at:
+    if incident.life is not None and (incident.life.bound or 0) > first.at:
         return False
     has_restarted = index.has_binding(first.at, incident.at - 1)
     if cause in FAILURES:
-        if delay <= _SAME_STOP_US or incident.run is None or incident.run.bound is None:
+        if delay <= _SAME_STOP_US or incident.life is None or incident.life.bound is None:
             return delay <= _SAME_STOP_US
         is_all_down = not index.survivors(first.at, incident.at + _SAME_STOP_US)
         return delay <= SLOW_END_US and is_all_down and not (has_restarted or first.is_in_place)
     if cause in _REACTIONS:
-        has_lost_pod = first.run is not None and not first.is_in_place
+        has_lost_pod = first.life is not None and not first.is_in_place
         patience = SLOW_END_US if has_lost_pod else _SAME_STOP_US
         return delay <= patience and not index.has_binding(first.at, incident.at - _SAME_MOMENT_US)
     if first.sign.cause in FAILURES:
@@ -411,21 +364,24 @@ def _is_part_of_stop(incident: _Incident, first: _Incident, index: _RunIndex) ->
 
 
 def _have_same_node(one: _Incident, other: _Incident) -> bool:
-    return one.run is not None and other.run is not None and one.run.node == other.run.node
+    return one.life is not None and other.life is not None and one.life.node == other.life.node
 
 
 def _stops_of_groups(
-    groups: Sequence[Sequence[_Incident]], index: _RunIndex, find_preemptor: Callable[[StopSign], str | None]
+    groups: Sequence[Sequence[_Incident]], index: _LifeIndex, find_preemptor: Callable[[StopSign], str | None]
 ) -> Iterator[Stop]:
     previous = None
     next_times = [*(group[0].at for group in groups[1:]), _NEVER]
     for group, next_at in zip(groups, next_times, strict=False):
         first = group[0]
-        at = first.at if first.run else first.sign.at
+        at = first.at if first.life else first.sign.at
         sign = _leading_sign(group)
-        ended = _ended_runs(group, index, next_at)
-        named = (run for run in ended if sign.named_pod in ("", run.name))
-        run = first.run or next(named, PodRun(name=sign.named_pod))
+        deleted = _ended_after(group, index, next_at)
+        ended = [*(each.life for each in group if each.life), *deleted]
+        final = (each.life for each in group if each.life and not each.is_in_place)
+        alike = (each.life for each in group if each.life and each.sign.cause is sign.cause)
+        named = (life for life in ended if sign.named_pod in ("", life.name))
+        life = first.life or next(named, PodLife(key=sign.named_pod))
         peers = index.survivors(first.at, first.at)
         yield Stop(
             at=at,
@@ -436,13 +392,16 @@ def _stops_of_groups(
             detail_names=sign.detail_names,
             exit_code=sign.exit_code,
             container=sign.container,
-            pod=run.name,
-            pod_uid=run.uid,
-            node=run.node,
+            pod=life.name,
+            pod_uid=life.uid,
+            node=life.node,
             pods=tuple(sorted({each.name for each in ended})),
+            uids=tuple(dict.fromkeys(each.uid for each in ended)),
+            ended_uids=tuple(dict.fromkeys(each.uid for each in (*final, *deleted))),
+            nodes=tuple(sorted({each.node for each in alike if each.node})),
             is_in_place=all(each.is_in_place for each in group),
-            had_peers_elsewhere=bool(run.node) and any(peer.node not in ("", run.node) for peer in peers),
-            ran_for=_time_run(at, run, previous, index),
+            had_peers_elsewhere=bool(life.node) and any(peer.node not in ("", life.node) for peer in peers),
+            ran_for=_time_run(at, life, previous, index),
             position=min(each.sign.position for each in group),
             said=sign.said,
         )
@@ -459,21 +418,18 @@ def _leading_sign(group: Sequence[_Incident]) -> StopSign:
     return _most_specific([each.sign for each in group if each.sign.cause in causes])
 
 
-def _ended_runs(group: Sequence[_Incident], index: _RunIndex, next_at: int) -> list[PodRun]:
-    """Return the runs that went down in a stop, also those that the job's controller deleted after it."""
+def _ended_after(group: Sequence[_Incident], index: _LifeIndex, next_at: int) -> list[PodLife]:
+    """Return the Pods that ended in a stop or soon after it, as when the job's controller deleted them."""
     at = group[0].at
     following = index.ended_between(min(at, group[0].sign.at), min(group[-1].at + _SAME_STOP_US, next_at))
-    deleted = [run for run in following if not run.has_succeeded and (run.bound or 0) <= at]
-    return [*(each.run for each in group if each.run), *deleted]
+    return [life for life in following if not life.has_succeeded and (life.bound or 0) <= at]
 
 
-def _time_run(at: int, run: PodRun, previous: _Incident | None, index: _RunIndex) -> int | None:
-    """Return for how long the job had run without a stop or a pause; None if its start is unknown."""
-    start = _start_of(run)
+def _time_run(at: int, life: PodLife, previous: _Incident | None, index: _LifeIndex) -> int | None:
+    """Estimate from one Pod for how long the job had run. If the runs are known, `JobLife` corrects that."""
+    start = _start_of(life)
     if start is None:
         return None
-    if index.is_complete:
-        start = index.start_of_period(start)
     if previous is not None:
         replaced = index.first_start_after(previous.at)
         has_kept_pods = previous.is_in_place or replaced > at
@@ -485,10 +441,10 @@ def _undated_failures(incidents: Sequence[_Incident]) -> Counter[StopCause]:
     """Count the further restarts of the container with the most, since members may have failed together."""
     dated = Counter(each.source for each in incidents)
     dated_kills = Counter(each.source for each in incidents if each.sign.cause is StopCause.PROBE_FAILED)
-    runs = {each.source: each.run for each in incidents if each.run and each.sign.cause in FAILURES}
+    lives = {each.source: each.life for each in incidents if each.life and each.sign.cause in FAILURES}
     failures = kills = 0
-    for source, run in runs.items():
-        for sign in run.signs:
+    for source, life in lives.items():
+        for sign in life.signs:
             if sign.container == source[-1] and sign.cause in FAILURES:
                 undated = sign.count - dated[source]
                 failures = max(failures, undated)

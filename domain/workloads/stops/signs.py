@@ -14,7 +14,14 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.stops import StopCause, StopDetail, StopSign
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import Event, ObjectObserved, PodEvicted, PodUpdated, VerdictObserved
+from ganger.domain.log.events import (
+    Event,
+    ObjectObserved,
+    PodDeleted,
+    PodEvicted,
+    PodUpdated,
+    VerdictObserved,
+)
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
@@ -26,6 +33,9 @@ from ganger.domain.workloads.trimming.verdicts import EVENT
 SubjectSign: TypeAlias = tuple[str, str, StopSign]
 """The subject and the uid of an object, and a sign about it. An unknown uid is empty, or is the key."""
 _StatusReader: TypeAlias = Callable[[ManifestSection, int], Iterable[StopSign]]
+
+POD_COLLECTOR: Final = "podgc"
+"""The actor that ends the Pods of a deleted node in a simulated cluster. It writes no condition."""
 
 _SAME_OCCURRENCE_US: Final = 2 * SECOND
 """A controller with an outdated cache repeats an Event within this time."""
@@ -41,6 +51,9 @@ def signs_in(event: Event) -> Iterator[SubjectSign]:
                 yield payload.subject, payload.uid, sign
         case PodEvicted():
             yield f"Pod/{payload.pod}", payload.uid, _own_eviction_sign(payload)
+        case PodUpdated() | PodDeleted() if event.actor == POD_COLLECTOR:
+            uid = payload.uid if isinstance(payload, PodDeleted) else ""
+            yield f"Pod/{payload.key}", uid, StopSign(at=event.at, cause=StopCause.NODE_LOST)
         case PodUpdated(status=msgspec.Raw() as status) if b'"Failed"' in bytes(status):
             finished = payload.times.finished if payload.times else None
             manifest = {"status": msgspec.json.decode(status)}

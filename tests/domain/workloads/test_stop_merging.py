@@ -4,7 +4,8 @@ import pytest
 
 from ganger.domain.findings.stops import StopCause, StopSign
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.stops.merging import PodRun, merge_signs
+from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.domain.workloads.stops.merging import merge_signs
 
 PREEMPTED = "preemptedByScheduler"
 FAILED = "containerFailed"
@@ -19,8 +20,8 @@ def exited(at, count=1):
 
 
 def run(name, bound, ended=None, *signs, **fields):
-    return PodRun(
-        name=name,
+    return PodLife(
+        key=name,
         node=f"node-{name}",
         bound=bound * SECOND,
         ended=ended and ended * SECOND,

@@ -29,17 +29,17 @@ def cure_for(case: Case, stop: Stop) -> Remedy:
 
 
 def find_suspect_node(stops: Iterable[Stop]) -> str | None:
-    """Return the node on which different Pods failed first, while their peers ran elsewhere.
+    """Return the node on which different members failed first, while their peers ran elsewhere.
 
     The node must have most of the failures, since a job that fails everywhere also meets some node twice.
     A Pod that exceeds its own limit says nothing about its node. After RestartAllContainers, the first
     member is unknown.
     """
     failures = [stop for stop in stops if stop.cause in _FAILURES and stop.detail not in _NO_FAULTS_OF_NODE]
-    by_pod = {stop.pod_uid or stop.pod: stop for stop in failures if stop.node}
-    pods_by_node = Counter(stop.node for stop in by_pod.values() if stop.had_peers_elsewhere)
+    by_member = {(stop.member, stop.node): stop for stop in failures if stop.node}
+    pods_by_node = Counter(stop.node for stop in by_member.values() if stop.had_peers_elsewhere)
     for node, count in pods_by_node.items():
-        if count > 1 and 2 * count > len(by_pod):
+        if count > 1 and 2 * count > len(by_member):
             return node
     return None
 

@@ -1,0 +1,85 @@
+"""The stops of a tracked job: what its row says of them, and which deleted Pods they still need."""
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.stop_words import count_by_cause
+from ganger.domain.findings.stops import JobStops, Stop
+from ganger.domain.kube.times import LATEST
+from ganger.domain.workloads.stops.merging import SLOW_END_US, merge_signs
+from ganger.report.pod_gpus import TrackedPod
+from ganger.report.rows import DatedStop, JobRow
+from ganger.report.tracked_job import TrackedJob
+
+
+def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | None = None) -> JobRow:
+    """Add the stops to a job's row: all of them, or those `after` a time.
+
+    `is_complete` says that the log has all Pods that the job had in that time.
+    """
+    if not _has_signs(job):
+        return row
+    merged = _merge(job, is_complete=is_complete)
+    if after is not None:
+        later = tuple(stop for stop in merged.stops if stop.at > after)
+        merged = replace(merged, stops=later, undated=())
+    waits = job.whole_life(merged.stops).waits_after_stops()
+    return replace(
+        row,
+        stops=tuple(sorted(count_by_cause(merged).items())),
+        dated_stops=tuple(_with_lost_gpu_time(merged.stops, job.all_pods)),
+        waits_after_stops=tuple((begin, None if end == LATEST else end) for begin, end in waits),
+    )
+
+
+def _has_signs(job: TrackedJob) -> bool:
+    return bool(job.signs) or any(pod.life.signs for pod in job.all_pods)
+
+
+def _merge(job: TrackedJob, *, is_complete: bool) -> JobStops:
+    lives = [pod.life for pod in job.all_pods]
+    return merge_signs(lives, job.signs, is_complete=is_complete, over=job.over)
+
+
+def _with_lost_gpu_time(stops: Sequence[Stop], pods: Iterable[TrackedPod]) -> Iterator[DatedStop]:
+    """Give each stop the GPU time of its Pods, from their binding or their last stop until they left."""
+    by_uid = {pod.life.uid: pod for pod in pods}
+    counted_until: dict[str, int] = {}
+    for stop in stops:
+        own = 0
+        by_claim: dict[str, int] = {}
+        ended = set(stop.ended_uids)
+        for uid in stop.uids:
+            pod = by_uid[uid]
+            until = pod.released if uid in ended and pod.released is not None else stop.at
+            for period in pod.gpu_usage_periods():
+                length = min(period.end or until, until) - max(period.begin, counted_until.get(uid, 0))
+                gpu_time = max(length, 0) * period.gpus
+                if period.claim:
+                    by_claim[period.claim] = max(gpu_time, by_claim.get(period.claim, 0))
+                else:
+                    own += gpu_time
+            counted_until[uid] = until
+        yield DatedStop(stop.at, stop.cause, own + sum(by_claim.values()))
+
+
+def deleted_pods_to_keep(job: TrackedJob, now: int) -> list[TrackedPod]:
+    """Return the deleted Pods near a sign or a wait after a stop. Without the rest, a service stays small."""
+    signs = (*job.signs, *(sign for pod in job.all_pods for sign in pod.life.signs))
+    spans = [(now, now), *((sign.at, sign.at) for sign in signs)]
+    if signs:
+        spans += job.whole_life(_merge(job, is_complete=True).stops).waits_after_stops()
+    spans.sort()
+    ends = list(accumulate((end for _, end in spans), max))
+
+    def is_needed(pod: TrackedPod) -> bool:
+        life = pod.life
+        if life.signs or (life.has_succeeded and job.life.started is None):
+            return True
+        nearest = bisect_left(ends, life.created - SLOW_END_US)
+        return nearest < len(spans) and spans[nearest][0] <= (life.ended or now) + SLOW_END_US
+
+    return list(filter(is_needed, job.deleted_pods))
