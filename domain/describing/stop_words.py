@@ -126,6 +126,8 @@ def _describe_cause(stop: Stop) -> Phrase:
             words = f"was evicted by a drain of {node}"
         case StopCause.SCALED_DOWN:
             words = f"was evicted by {stop.by or 'an autoscaler'} to remove {node}"
+        case StopCause.NODE_LOST if len(stop.nodes) > 1:
+            words = f"lost nodes {first_few(stop.nodes)}{detail}"
         case StopCause.NODE_LOST:
             words = f"lost {node}{detail}"
         case StopCause.PROBE_FAILED:

@@ -125,15 +125,17 @@ def _complete_from_cut(followed: FollowedPods, cluster: Cluster, carried: Sequen
 
 
 def _node_events(log: EventLog, lives: Iterable[PodLife], until: int) -> Iterator[StoredEvent]:
-    """Yield the versions of each Pod's node at its eviction or loss, and just after that."""
+    """Yield the versions of each Pod's node at its eviction or loss, and the later ones that matter."""
     position_at = cache(log.position_at)
     questions = set()
     for life in (each for each in lives if each.node):
         for sign in life.signs:
             if sign.cause in (StopCause.EVICTED, StopCause.NODE_LOST):
                 questions.add((sign.position, life.node))
-            if sign.cause is StopCause.NODE_LOST and life.ended is None:
-                questions.add((until, life.node))
+        if life.was_silent and life.signs:
+            last = until if life.ended is None else min(position_at(life.ended), until)
+            later = log.history(f"Node/{life.node}", after=life.signs[0].position, until=last)
+            yield from (each for each in later if each.type in _NODE_VERSIONS)
         if life.eviction_seen is not None:
             questions.add((min(position_at(life.eviction_seen + LOG_DELAY_US), until), life.node))
     # Going backwards reads each node's history only once.

@@ -291,10 +291,9 @@ class _StopReader:
             elif uid in own or (not uid and sign.at >= created):
                 job_signs.append(sign)
         lives = [life for life in followed.lives if life.uid in own]
-        has_missed_pods = bool(unseen) and not self._is_complete(created)
-        for life in unseen.values():
-            if has_missed_pods and life.signs[0].at > created and life.name in self._own_names:
-                lives.append(_ended_by_signs(life))
+        if unseen and not self._is_complete(created):
+            missed = (each for each in unseen.values() if each.signs[0].at > created)
+            lives += (_ended_by_signs(each) for each in missed if each.name in self._own_names)
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
             lives = [_ended_by_signs(life) for life in lives]
         return lives, job_signs

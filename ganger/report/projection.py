@@ -21,12 +21,12 @@ from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.describing.stop_words import count_by_cause
 from ganger.domain.errors import Expired
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.domain.workloads.stops.signs import signs_in_object
-from ganger.history.gaps import OVERDUE_US, gap_notes
+from ganger.history.gaps import OVERDUE_US, gap_notes, gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH
 from ganger.history.recent_versions import is_dump
 from ganger.history.stops import stops_of_job
@@ -39,10 +39,11 @@ from ganger.report.cache_fold import (
     report_cache_of,
 )
 from ganger.report.finished_jobs import JobSums, ReadBlock, RoundTimeSums
-from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
+from ganger.report.rows import CapacityStep, DatedStop, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import BlockLost, JobBlock
+from ganger.store.skipped_damage import skipping_damage
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -139,7 +140,14 @@ def build_projection(
         observed is not None and not cluster.state.node_records and find_unread_nodes(cluster, cluster.state)
     )
     notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
-    return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes), is_list)
+    with skipping_damage():  # the notes name what is skipped
+        gaps = [each.gap for each in gaps_between(log, begin if since is None else since, end - SECOND)]
+    return Projection(
+        *(begin, end, jobs, capacity, tuple(notes)),
+        knows_free_gpus=not (lacks_pods or lacks_nodes),
+        is_snapshot=is_list,
+        has_lost_pods=any(map(has_lost_pods, gaps)),
+    )
 
 
 def sum_jobs_at_times(
@@ -177,7 +185,9 @@ def _with_stops_of_deleted_pods(cluster: Cluster, jobs: Iterable[JobRow]) -> Ite
             nearest = bisect_left(keys, prefix)
             if job.stops or (nearest < len(keys) and keys[nearest].startswith(prefix)):
                 stops = stops_of_job(cluster, state, Ref(job.kind, job.namespace, job.name))
-                yield replace(job, stops=tuple(sorted(count_by_cause(stops).items())))
+                lost = {each.at: each.lost for each in job.dated_stops}
+                dated = tuple(DatedStop(each.at, each.cause, lost.pop(each.at, 0)) for each in stops.stops)
+                yield replace(job, stops=tuple(sorted(count_by_cause(stops).items())), dated_stops=dated)
             else:
                 yield job
 

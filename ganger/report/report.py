@@ -1,7 +1,8 @@
 """Adds up the rows of a projection for a window of time.
 
-A job belongs to the one window in which it was created, and periods are cut at the edges of the window. So
-the figures of adjacent windows add up. All sums are whole microseconds until they are written out.
+A job belongs to the one window in which it was created, a stop to that in which it happened, and periods are
+cut at the edges of the window. So the figures of adjacent windows add up.
+All sums are whole microseconds until they are written out.
 """
 
 from collections import Counter, defaultdict
@@ -27,6 +28,7 @@ from ganger.report.totals import (
     GroupBy,
     Report,
     ReportGroup,
+    StopsInWindow,
     WaitFigures,
     WaitHours,
     check_grouping,
@@ -133,8 +135,28 @@ def build_report(
         ),
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
-        stops_at_least=projection.is_snapshot,
+        stops_at_least=projection.is_snapshot or projection.has_lost_pods,
+        stops_in_window=_stops_in_window(shown, first, last, projection.end),
         allocated_before_start_at_least=before_unknown_start > 0,
+    )
+
+
+def _stops_in_window(jobs: Iterable[JobRow], first: int, last: int, now: int) -> tuple[StopsInWindow, ...]:
+    """Sum up the stops by cause. A stop without a time counts if the window has its job's whole life."""
+    stops = Counter[StopCause]()
+    stopped_jobs = Counter[StopCause]()
+    lost = Counter[StopCause]()
+    for job in (each for each in jobs if each.stops):
+        dated = [stop for stop in job.dated_stops if first <= stop.at < last]
+        is_inside = first <= job.created and (job.ended or now) < last and len(dated) == len(job.dated_stops)
+        counts = dict(job.stops) if is_inside else Counter(stop.cause for stop in dated)
+        stops.update(counts)
+        stopped_jobs.update(counts.keys())
+        for stop in dated:
+            lost[stop.cause] += stop.lost
+    return tuple(
+        StopsInWindow(cause.value, stops[cause], stopped_jobs[cause], _to_gpu_hours(lost[cause]))
+        for cause in sorted(stops, key=lambda cause: (-stops[cause], cause))
     )
 
 

@@ -191,6 +191,7 @@ class Projection(NamedTuple):
     notes: tuple[str, ...] = ()
     knows_free_gpus: bool = True
     is_snapshot: bool = False
+    has_lost_pods: bool = False
 
 
 def capacity_steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:

@@ -1,10 +1,11 @@
 """A report in a few sentences, and its figures as people read them."""
 
 from collections import Counter
+from collections.abc import Iterator
 
 from msgspec.structs import astuple
 
-from ganger.domain.describing.stop_words import describe_causes
+from ganger.domain.describing.stop_words import cause_name, describe_causes
 from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count
@@ -80,16 +81,32 @@ def _describe_waits(total: ReportGroup) -> list[str]:
     ]
 
 
-def _describe_stops(report: Report) -> list[str]:
+def _describe_stops(report: Report) -> Iterator[str]:
+    """Describe the stops in the window, and then those in the table, which are of the jobs created in it."""
     total = report.total
-    if not total.stops:
-        return []
-    counts = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
-    sentences = [f"Jobs were {describe_causes(counts, at_least=report.stops_at_least or total.at_least)}."]
+    is_lower_bound = report.stops_at_least or total.at_least
+    in_window = Counter({StopCause(each.cause): each.stops for each in report.stops_in_window})
+    in_table = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
+    if in_window:
+        jobs = "Jobs" if in_window == in_table else "In that time, jobs of any age"
+        yield f"{jobs} were {describe_causes(in_window, at_least=is_lower_bound)}."
+        yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
+    if in_table and in_table != in_window:
+        causes = describe_causes(in_table, at_least=is_lower_bound)
+        yield f"So far, the jobs created in that time were {causes}."
     if (seconds := total.wait_after_stops_hours * 3600) >= 1:
         at_least = "at least " if total.at_least else ""
-        sentences.append(f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again.")
-    return sentences
+        yield f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again."
+
+
+def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str]:
+    causes = sorted(report.stops_in_window, key=lambda each: -each.gpu_hours_lost)
+    if not (lost := sum(each.gpu_hours_lost for each in causes)):
+        return
+    hours = f"at least {format_hours(lost)}" if is_lower_bound else format_hours(lost)
+    parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)
+    by_cause = f" ({'; '.join(parts)})" if len(causes) > 1 else ""
+    yield f"Without checkpoints, that lost the work of {hours} GPU-hours{by_cause}."
 
 
 def _describe_wasted_gpu_hours(report: Report) -> str:

@@ -155,6 +155,19 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """Whether the job has ever started, or None if that is unknown (see `atLeast`). Only with `by=job`."""
 
 
+class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
+    """The stops of one cause that happened in the window, whenever their jobs were created."""
+
+    cause: str
+    """The cause, such as `drained`."""
+    stops: int
+    """How many such stops there were."""
+    jobs: int
+    """How many jobs they stopped."""
+    gpu_hours_lost: float
+    """What the stopped Pods had had since their binding or their last stop, also before the window."""
+
+
 class Report(msgspec.Struct, frozen=True, rename="camel"):
     """Who used the GPUs in a window of time, and how long jobs waited."""
 
@@ -174,9 +187,12 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     """False if the Nodes, or the Pods of some namespaces, were not read. Then `allocatable` and
     `idleWhileJobsWaited` count only what was read."""
     stops_at_least: bool = False
-    """True if there may have been more stops, since the source has only the objects of one moment."""
+    """True if there may have been more stops, since the source has only the objects of one moment, or
+    has lost changes of Pods in a gap."""
     allocated_before_start_at_least: bool = False
     """True if `allocatedBeforeStart` leaves out a job whose first start is unknown."""
+    stops_in_window: tuple[StopsInWindow, ...] = ()
+    """The stops in the window by cause, the most frequent first. They include those of older jobs."""
 
     def rows(self) -> list[dict[str, str | float | None]]:
         """A flat row for each group, with the columns of the CSV. There is none for the total."""

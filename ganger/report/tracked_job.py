@@ -27,7 +27,7 @@ from ganger.domain.workloads.lives.demand import (
     with_demand,
 )
 from ganger.domain.workloads.lives.pod_life import LifeStage
-from ganger.domain.workloads.lives.runs import JobLife, job_life
+from ganger.domain.workloads.lives.runs import JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
@@ -97,9 +97,6 @@ def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
     else:
         periods.append(new)
 
-
-_FIRST_PODS_US: Final = 2 * SECOND
-"""Pods that were created so soon after their job have replaced no others."""
 
 _JOB: Final = BatchJobReader.declared.name
 
@@ -201,11 +198,10 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             return False
         if self.subject in self.pods:
             return len(self.pods) == 1
-        top = self.top
-        wanted = demand_of(self.parts.values(), 0).wanted
-        if top is None or self.is_old_service or not 0 < wanted <= len(self.pods):
+        if (top := self.top) is None or self.is_old_service:
             return False
-        return max(pod.created for pod in self.pods.values()) <= top.created + _FIRST_PODS_US
+        lives = [pod.life for pod in self.pods.values()]
+        return are_first_pods(lives, top.created, demand_of(self.parts.values(), 0).wanted)
 
     def owner_job_end_time(self, pod: TrackedPod) -> int:
         """Return when the Pod's Job ended, else LATEST. Needed for old logs, which lack Pod end times."""

@@ -45,8 +45,8 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     has_controller: bool = False
 
     @property
-    def needs_all(self) -> bool:
-        return 0 < self.needs == self.wanted
+    def has_minimum(self) -> bool:
+        return self.needs not in (0, self.wanted)
 
 
 class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):

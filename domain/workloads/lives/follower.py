@@ -112,6 +112,7 @@ class PodFollower:
         self._position = 0
         self._evicted: dict[str, PodLife] = {}
         """By uid, the evicted Pods whose node's change may still come: nodes have their own watch."""
+        self._silent: dict[str, PodLife] = {}
 
     def apply(self, event: ev.Event) -> PodLife | None:
         """Follow one event. Return the life that it is about, if any."""
@@ -136,7 +137,11 @@ class PodFollower:
             life.eviction_seen = self.seen.at
             self._evicted[life.uid] = life
             _explain_eviction(life, node)
-        if sign.cause is StopCause.NODE_LOST and not sign.is_no_stop:
+        if sign.cause is StopCause.NODE_LOST and sign.is_no_stop:
+            life.was_silent = True
+            self._silent[life.uid] = life
+            self._update_outage(life, node.lost)
+        elif sign.cause is StopCause.NODE_LOST:
             life.node_lost = node.lost or life.node_lost
         life.add_sign(sign)
         return life
@@ -171,11 +176,14 @@ class PodFollower:
             self.present[life.key] = life
         if life.eviction_seen is not None:
             self._evicted[life.uid] = life
+        if life.was_silent:
+            self._silent[life.uid] = life
 
     def forget(self, life: PodLife) -> None:
         """Stop following a Pod. A fold of a long log calls this for the Pods that it needs no more."""
         self.by_uid.pop(life.uid, None)
         self._evicted.pop(life.uid, None)
+        self._silent.pop(life.uid, None)
         if self.present.get(life.key) is life:
             del self.present[life.key]
 
@@ -364,14 +372,21 @@ class PodFollower:
         life.cannot_start = is_doubted and is_unproved and not any(map(_has_begun, main))
         if life.cannot_start:
             life.started = None
-        elif life.started is None:
-            if life.phase == "Running" and life.stage is LifeStage.ON_NODE:
-                life.started = seen.at
-        elif life.is_failing != bool(down) and life.ended is None:
-            exits = [each.failure.ended for each in down if each.failure and each.failure.ended]
-            since = seen.log_or_object_time(min(exits, default=None))
-            life.outages += (max(since, life.started, *life.outages[-1:]),)
+        elif life.started is None and life.phase == "Running" and life.stage is LifeStage.ON_NODE:
+            life.started = seen.at
+        life.is_failing = bool(down)
+        exits = (each.failure.ended for each in down if each.failure and each.failure.ended)
+        self._update_outage(life, min(exits, default=None))
         return life
+
+    def _update_outage(self, life: PodLife, since: int | None) -> None:
+        lacks_node = life.was_silent and self.nodes.get(life.node, _NO_TROUBLE).lost is not None
+        if (
+            life.started is not None
+            and life.ended is None
+            and life.is_down != (life.is_failing or lacks_node)
+        ):
+            life.outages += (max(self.seen.log_or_object_time(since), life.started, *life.outages[-1:]),)
 
     # Nodes
 
@@ -383,8 +398,11 @@ class PodFollower:
         trouble = _trouble_of(_decode_node(manifest))
         if trouble == _NO_TROUBLE:
             self.nodes.pop(name, None)
-            return
-        self.nodes[name] = trouble
+        else:
+            self.nodes[name] = trouble
+        for life in self._silent.values():
+            if life.node == name:
+                self._update_outage(life, trouble.lost)
         for life in list(self._evicted.values()):
             if self.seen.at - (life.eviction_seen or 0) > LOG_DELAY_US:
                 del self._evicted[life.uid]

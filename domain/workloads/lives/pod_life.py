@@ -69,7 +69,7 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     started: int | None = None
     """When its containers first ran."""
     outages: tuple[int, ...] = ()
-    """The times at which a main container went down, and at which all ran again, in turn."""
+    """The times at which a main container or its node went down, and at which it ran again, in turn."""
     ended: int | None = None
     """When its deletion began, or when it failed or succeeded: the first of these."""
     left: int | None = None
@@ -85,6 +85,10 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     """Whether `left` rests on a `finishedAt`. If not, the log may have seen the end late."""
     phase_seen: int = 0
     """When the log first saw a phase after Pending."""
+    is_failing: bool = False
+    """Whether a main container is down."""
+    was_silent: bool = False
+    """Whether an Event has said that its node is not ready. Only then does it go down with that node."""
     cannot_start: bool = False
     """Whether no main container has ever begun, whatever the phase says."""
 
@@ -109,7 +113,7 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
         return self.key.rpartition("/")[2]
 
     @property
-    def is_failing(self) -> bool:
+    def is_down(self) -> bool:
         return len(self.outages) % 2 == 1
 
     @property

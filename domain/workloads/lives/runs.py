@@ -4,8 +4,8 @@ The Pods are counted at each time at which a count changes. A Pod that has succe
 Pod that went down in a stop counts only until that stop, however long it takes to end.
 
 1. A job waits from its creation until the Pods that it needs run at the same time.
-2. It then runs until it falls below what it needs, or has no running Pod. A Pod beyond those that it has
-   had, as after scaling up or for its next completion, is not needed for that.
+2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it needs only
+   as many Pods as have run, and none that it wants after scaling up or for its next completion.
 3. After that it waits again, unless a user has suspended it, or it is only being taken down.
 """
 
@@ -26,6 +26,8 @@ from ganger.domain.workloads.lives.pod_life import PodLife
 
 _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
+_FIRST_PODS_US: Final = 2 * SECOND
+"""Pods that were created so soon after their job have replaced no others."""
 
 _ACTIVE, _BOUND, _RUNNING, _SUCCEEDED, _VACANT, _DEMAND = _COUNTERS = range(6)
 """A member is vacant from the end of its Pod until its replacement. `_DEMAND` is an index of the demands."""
@@ -150,6 +152,11 @@ def _time_of(stop: Stop) -> int:
     return stop.at
 
 
+def are_first_pods(pods: Sequence[PodLife], created: int, wanted: int) -> bool:
+    """Whether Pods that were seen late prove that their job, which is as old as `created`, had no others."""
+    return 0 < wanted <= len(pods) and all(pod.created <= created + _FIRST_PODS_US for pod in pods)
+
+
 def job_life(
     pods: Sequence[PodLife],
     demands: Sequence[Demand],
@@ -270,10 +277,9 @@ class _Sweep:
         """Return how many Pods must run or have succeeded."""
         active, _, _, succeeded, vacant, _ = self._counts
         needed = demand.needs or active + vacant + succeeded
-        if self.started is not None:
-            if demand.needs_all:
-                needed += succeeded  # it may have more completions than Pods at once
-            needed = min(needed, self._most_done)
+        if self.started is not None and not demand.has_minimum:
+            # With more completions than Pods at once, each success calls for a further Pod.
+            needed = min(needed + succeeded if demand.needs else needed, self._most_done)
         return max(needed, 1)
 
     def _activity_between_runs(self, demand: Demand, *, has_nodes: bool) -> Activity:

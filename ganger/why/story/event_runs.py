@@ -7,7 +7,7 @@ a Pod never join a run of the Pod that it replaces, unless they repeat a result 
 """
 
 from collections import Counter
-from collections.abc import Callable, Container, Hashable, Iterable, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -35,6 +35,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
@@ -64,18 +65,19 @@ _VERBS: Final = {
 """By the end of the name of an event's type."""
 
 
-PENDING: Final = "pending"
-ON_NODE: Final = "on a node"
-SUCCEEDED: Final = "Succeeded"
-
-
 class PodChange(NamedTuple):
-    """A Pod's change of state: to `PENDING`, `ON_NODE`, `SUCCEEDED`, or None if it failed or is gone."""
+    """The key of a Pod, and the stage that an event has brought it to."""
 
-    position: int
-    at: int
     pod: str
-    stage: str | None
+    stage: LifeStage
+
+    @property
+    def is_pending(self) -> bool:
+        return self.stage < LifeStage.ON_NODE
+
+    @property
+    def is_on_node(self) -> bool:
+        return self.stage in (LifeStage.ON_NODE, LifeStage.LEAVING)
 
 
 @dataclass
@@ -108,7 +110,6 @@ class EventRun:
         self.last = stored
         self.payloads.append(payload)
         self.objects.append(about)
-        self.pod_changes += () if self.is_of_others else pod_state_changes(payload, stored)
 
     def merged_with(self, others: Sequence["EventRun"]) -> "EventRun":
         every = [self, *others]
@@ -325,7 +326,11 @@ class EventRun:
 
 
 def group_into_runs(
-    cluster: Cluster, events: Iterable[StoredEvent], subject: str, of_others: Container[StoredEvent] = ()
+    cluster: Cluster,
+    events: Iterable[StoredEvent],
+    subject: str,
+    pod_changes: Mapping[int, PodChange],
+    of_others: Container[StoredEvent],
 ) -> list[EventRun]:
     """Group an object's events into runs of similar events, ordered by their first event."""
     findings_at = cache(lambda position: require_attempt_payload(cluster.event(position)))
@@ -357,7 +362,8 @@ def group_into_runs(
         change = changes.describe(payload, stored, changed)
         if change is not None and change.is_noise:
             continue
-        if isinstance(payload, ev.PodUpdated) and (payload.deletion or b'"deletionTimestamp"' in stored.line):
+        pod_change = pod_changes.get(stored.position)
+        if pod_change is not None and pod_change.stage is LifeStage.LEAVING:
             terminating.add((about, created[about]))
         is_status = isinstance(payload, ev.ObjectObserved) and payload.kind == POD_STATUS.name
         if is_status and (about, created[about]) in terminating:
@@ -365,7 +371,7 @@ def group_into_runs(
         source, result = _source_and_result_keys(payload, findings, change)
         earlier, alike = (
             in_row.get(source),
-            (stored.type, result, generations.generation_of(payload), about == own),
+            (stored.type, result, generations.generation_of(payload, pod_change), about == own),
         )
         if stored in of_others:
             run = EventRun(
@@ -383,6 +389,8 @@ def group_into_runs(
             runs.append(run)
         created[about] += isinstance(payload, ev.Added | ev.PodAdded)
         run.add(stored, payload, (about, created[about]))
+        if pod_change is not None:
+            run.pod_changes.append(pod_change)
         run.changed_fields += changed or ()
         _track_cancelled_eviction(run, evicted_in)
         if batch == run.batch:
@@ -428,20 +436,14 @@ def _main_subject_of(payload: ev.Payload) -> str:
     return next((each for each in subjects if each.startswith("Pod/")), subjects[0])
 
 
-def pod_state_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
-    stage: str | None
-    match payload:
-        case ev.PodAdded() | ev.PodUpdated() if (phase := pod_phase_in(payload)) in TERMINAL_PHASES:
-            stage = SUCCEEDED if phase == SUCCEEDED else None
-        case ev.PodAdded(node=None) | ev.BindingFailed():
-            stage = PENDING
-        case ev.PodAdded() | ev.PodBound() | ev.PodPlaced():
-            stage = ON_NODE
-        case ev.PodDeleted():
-            stage = None
-        case _:
-            return []
-    return [PodChange(stored.position, stored.at, str(changed_pod_key(payload)), stage)]
+def pod_changes_by_position(stages: Mapping[int, tuple[PodLife, LifeStage]]) -> dict[int, PodChange]:
+    changes = {}
+    latest: dict[str, LifeStage] = {}
+    for position, (life, stage) in stages.items():
+        if latest.get(life.uid) is not stage:
+            latest[life.uid] = stage
+            changes[position] = PodChange(life.key, stage)
+    return changes
 
 
 def _source_and_result_keys(
@@ -486,18 +488,12 @@ class Generations:
         """By subject, for the newest Pod of that name."""
         self._next = self._newest = 0
 
-    def generation_of(self, payload: ev.Payload) -> int:
+    def generation_of(self, payload: ev.Payload, change: PodChange | None) -> int:
         """Return the generation of the event's Pod, or the newest if it has none. Call in log order."""
         if isinstance(payload, ev.PodAdded):
             self._newest = self._of_pods[f"Pod/{payload.key}"] = self._next
         pod = next((each for each in ev.subjects_of_event(payload) if each.startswith("Pod/")), None)
         generation = self._newest if pod is None else self._of_pods.get(pod, 0)
-        if _is_pod_deleted_or_failed(payload):
+        if change is not None and change.stage in (LifeStage.LEAVING, LifeStage.OVER):
             self._next = max(self._next, generation + 1)
         return generation
-
-
-def _is_pod_deleted_or_failed(payload: ev.Payload) -> bool:
-    if isinstance(payload, ev.PodUpdated):
-        return payload.deletion is not None or pod_phase_in(payload) == "Failed"
-    return isinstance(payload, ev.PodDeleted)

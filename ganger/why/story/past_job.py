@@ -16,6 +16,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
+from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
 from ganger.history.lives import ObjectLife
 from ganger.history.stops import stops_of_job
@@ -25,7 +26,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.checks.shortage.holders import Occupants
 from ganger.why.checks.shortage.record import with_holders
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.story.event_runs import EventRun, group_into_runs
+from ganger.why.story.event_runs import EventRun, group_into_runs, pod_changes_by_position
 from ganger.why.story.rest_of_tree import lasting_changes_of_tree, root_above, without_attempts_for_others
 from ganger.why.story.rivals import MAX_FOLLOWED_EVENTS, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.steps import StoryStep, UnrefusedWait, build_steps, key_of_cause
@@ -83,6 +84,7 @@ class PastJob:
         self._usable_nodes: dict[Hashable, int | None] = {}
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
+        self._followed: dict[ObjectLife, FollowedJob] = {}
         self._stops: dict[ObjectLife, JobStops] = {}
         self._stops_by_step: dict[ObjectLife, dict[StoryStep, list[NumberedStop]]] = {}
 
@@ -90,6 +92,11 @@ class PastJob:
     def can_run(self) -> bool:
         """Return True for a job, group or Pod."""
         return self.excerpt.kind is None or self.excerpt.ref.kind in SCHEDULED_KINDS
+
+    def followed(self, life: ObjectLife) -> FollowedJob:
+        if life not in self._followed:
+            self._followed[life] = FollowedJob(self.excerpt, life)
+        return self._followed[life]
 
     def stops_of(self, life: ObjectLife) -> JobStops:
         if life not in self._stops:
@@ -137,12 +144,13 @@ class PastJob:
 
     def _runs_of(self, life: ObjectLife, first: int) -> list[EventRun]:
         excerpt, events, others = self.excerpt, life.events, set[StoredEvent]()
+        pod_changes = pod_changes_by_position(self.followed(life).stages)
         if (root := root_above(excerpt, events)) is not None:
             if root.kind == COMPOSITE_POD_GROUP.name:
                 others = set(lasting_changes_of_tree(excerpt, root)).difference(events)
-            events = sorted([*without_attempts_for_others(events), *others])
+            events = sorted([*without_attempts_for_others(events, pod_changes), *others])
         asked = (each for each in events if each.position >= first)
-        return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, others)
+        return group_into_runs(excerpt.cluster, asked, excerpt.ref.subject, pod_changes, others)
 
     def case_at(self, position: int) -> Case | None:
         """Return the job's Case at a log position; None if pruned or absent. Valid until the next call."""

@@ -4,7 +4,7 @@ A tree is tried as a whole, so a part has attempts that were only for other part
 changes with events that are not in its own history.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import zip_longest
 
@@ -16,16 +16,18 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.excerpt import Excerpt
 from ganger.store.chain import StoredEvent
-from ganger.why.story.event_runs import PAUSE_US, PENDING, pod_state_changes
+from ganger.why.story.event_runs import PAUSE_US, PodChange
 
 
-def without_attempts_for_others(events: Sequence[StoredEvent]) -> Iterator[StoredEvent]:
+def without_attempts_for_others(
+    events: Sequence[StoredEvent], pod_changes: Mapping[int, PodChange]
+) -> Iterator[StoredEvent]:
     """Leave out a success that placed none of the part's Pods, and a refusal while none of them waited."""
     pending, has_pods = set[str](), False
     for stored, following in zip_longest(events, events[1:]):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        for change in pod_state_changes(payload, stored):
-            (pending.add if change.stage == PENDING else pending.discard)(change.pod)
+        if (change := pod_changes.get(stored.position)) is not None:
+            (pending.add if change.is_pending else pending.discard)(change.pod)
             has_pods = True
         if not isinstance(payload, ev.GroupAttempted):
             yield stored

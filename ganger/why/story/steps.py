@@ -21,10 +21,11 @@ from ganger.domain.findings.phrase import refs_in
 from ganger.domain.findings.shortage import Horizon
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.why.story.event_runs import ON_NODE, PAUSE_US, PENDING, EventRun
+from ganger.why.story.event_runs import PAUSE_US, EventRun, PodChange
 
 STARTED: Final = "it started"
 CHOSEN: Final = "its nodes were chosen"
@@ -138,7 +139,7 @@ class _StepMaker:
         self.steps: list[StoryStep] = []
         self._causes = causes
         self._wait: StoryStep | None = None
-        self._pods: dict[str, str | None] = {}
+        self._pods: dict[str, PodChange] = {}
         self._pending: set[str] = set()
         self._has_no_pods = self._is_job = self._was_evicted = False
         self._assumed: EventRun | None = None
@@ -154,7 +155,9 @@ class _StepMaker:
         if self._wait is not None and (
             ending := _wait_ending_text(self._wait.stage, run, bool(self._pending))
         ):
-            has_grown = isinstance(first, ev.GroupAttempted) and ON_NODE in self._pods.values()
+            has_grown = isinstance(first, ev.GroupAttempted) and any(
+                each.is_on_node for each in self._pods.values()
+            )
             self.end_wait(run.first, GREW if has_grown else ending)
         if isinstance(first, ev.PodUpdated) and run.pod_changes and self._is_wait_of_ended_pods():
             self.end_wait(run.first, "its Pods ended")
@@ -181,7 +184,7 @@ class _StepMaker:
         if self._wait is None or self._wait.stage is not Stage.STARTUP:
             return False
         keys = (subject.removeprefix("Pod/") for run in self._wait.runs for subject, _ in run.objects)
-        return all(self._pods.get(key) != ON_NODE for key in keys)
+        return not any(self._pods[key].is_on_node for key in keys if key in self._pods)
 
     def end_wait(self, end: StoredEvent, ending: str) -> None:
         if self._wait is not None:
@@ -202,7 +205,9 @@ class _StepMaker:
         is_long = following is not None and following.first.at - since.at >= PAUSE_US
         waits = (self._pending or self._has_no_pods) and (is_last or is_long)
         has_lost_all_pods = (
-            self._was_evicted and (is_long or following is None) and not any(self._pods.values())
+            self._was_evicted
+            and (is_long or following is None)
+            and all(each.stage is LifeStage.OVER for each in self._pods.values())
         )
         if not ((waits or has_lost_all_pods) and self.steps):
             return
@@ -231,8 +236,8 @@ class _StepMaker:
         if run.lifecycle_change is LifecycleChange.EVICTED or isinstance(run.payloads[0], ev.PodAdded):
             self._was_evicted = self._is_job and run.lifecycle_change is not None
         for change in run.pod_changes:
-            self._pods[change.pod], self._has_no_pods = change.stage, False
-            (self._pending.add if change.stage == PENDING else self._pending.discard)(change.pod)
+            self._pods[change.pod], self._has_no_pods = change, False
+            (self._pending.add if change.is_pending else self._pending.discard)(change.pod)
 
     def _add_rejection(self, run: EventRun, cause: Finding | None) -> None:
         steps, wait = self.steps, self._wait
@@ -331,7 +336,7 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
         case ev.PodDeleted():
             goes_on = is_early or has_pending or stage is Stage.CREATION
             return None if goes_on else _DELETED if run.is_of_subject else "its Pods were deleted"
-        case ev.PodUpdated() if run.pod_changes and stage is Stage.SCHEDULING and not has_pending:
+        case ev.PodUpdated() if not run.is_bookkeeping and stage is Stage.SCHEDULING and not has_pending:
             return "its Pods ended"
         case ev.PodGroupDeleted():
             return _DELETED if run.is_of_subject else "a group of it was deleted"

@@ -11,13 +11,12 @@ from ganger.history.excerpt import Excerpt
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.why.answer.shown_stops import render_stops
-from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.story.past_job import PastJob
-from ganger.why.story.periods import periods_of, summarize_periods, with_gaps_as_waits
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.steps import StoryStep
+from ganger.why.story.summary import summarize_life
 
 
 def build_story_page(
@@ -85,12 +84,10 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
 
 
 def _story_summary(past: PastJob, stops: JobStops) -> str:
-    lives, kind = past.excerpt.object_lifetimes, past.excerpt.ref.kind
-    runs, steps = past.runs_and_steps_of(lives[-1], 0)
-    periods = periods_of(
-        lives[-1], runs, steps, past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS, stops=stops.stops
-    )
-    text = summarize_periods(lives[-1], runs, with_gaps_as_waits(list(periods), stops.stops))
+    lives = past.excerpt.object_lifetimes
+    followed = past.followed(lives[-1])
+    life = followed.job.life(followed.pods, stops.stops)
+    text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
     if counts := count_by_cause(stops):
         text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
     if lives[-1].events[0].position <= past.first_state and (

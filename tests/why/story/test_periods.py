@@ -8,10 +8,10 @@ from hypothesis import strategies as st
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.workloads.lives.runs import Activity, length_of
 from ganger.history.excerpt import Excerpt
 from ganger.report.projection import build_projection
 from ganger.why.story.past_job import PastJob
-from ganger.why.story.periods import periods_of
 from ganger.why.story.story import build_story_page
 from support.objects.build import node, pod
 from support.running.observed import observed
@@ -88,15 +88,15 @@ def test_periods_follow_each_other_and_match_the_report(
     with observed(tmp_path_factory.mktemp("periods"), changes) as cluster:
         excerpt = Excerpt(cluster, Ref("Job", "default", "train"))
         (life,), now = excerpt.object_lifetimes, excerpt.end_time
-        runs, steps = PastJob(excerpt).runs_and_steps_of(life, 0)
-        periods = list(periods_of(life, runs, steps, now, is_gang=False))
+        followed = PastJob(excerpt).followed(life)
+        periods = followed.job.life(followed.pods).periods
         story, (row,) = build_story_page(excerpt), build_projection(cluster).jobs
-    assert all(one.until <= other.since for one, other in pairwise(periods))
-    assert not any(each.runs and each.waits for each in periods)
+    assert all(one.until == other.since for one, other in pairwise(periods))
     end = now if row.ended is None else row.ended
-    assert all(row.created <= each.since <= each.until <= end for each in periods)
-    assert sum(each.length for each in periods if each.waits) == sum(row.lifecycle.wait_durations(now))
-    assert sum(each.length for each in periods if each.runs) == end - (row.started or end)
+    busy = [each for each in periods if each.activity is not Activity.IDLE]
+    assert all(row.created <= each.since <= min(each.until, now) <= end for each in busy)
+    assert length_of((each for each in busy if each.is_wait), now) == sum(row.lifecycle.wait_durations(now))
+    assert length_of((each for each in busy if not each.is_wait), now) == end - (row.started or end)
     if ending:
         assert not any("at least" in each for each in (story.summary, *(one.text for one in story.items)))
 

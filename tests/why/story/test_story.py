@@ -224,7 +224,10 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.delete(POD, "b", wait=120)
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
-    assert summary == "waited 2m, and has run for at least 2m; for 2m, only some of its Pods had nodes"
+    assert (
+        summary
+        == "waited 2m, and has run 2 times, for at least 2m in all; for 2m, only some of its Pods had nodes"
+    )
     assert rows[-1] == "went from a minCount of 2 to 1"
 
 

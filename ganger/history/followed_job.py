@@ -1,0 +1,54 @@
+"""Follows the Pods and the parts of one job, group or Pod through its history."""
+
+from functools import cached_property
+from typing import Final
+
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
+from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.lives.logged_job import LoggedJob
+from ganger.domain.workloads.lives.runs import are_first_pods
+from ganger.history.excerpt import Excerpt
+from ganger.history.followed_pods import (
+    decode_in_order,
+    follow_pods_and_their_nodes,
+    pod_subjects_in,
+    read_events_of,
+)
+from ganger.history.lives import ObjectLife, log_subject_of_job
+from ganger.history.recent_versions import is_dump
+
+_SEEN_LATE_US: Final = 5 * SECOND
+"""An object that is so much older than its first event was created while the log did not follow it."""
+
+
+class FollowedJob:
+    """The `pods` of one object of an excerpt, and the `stages` that they had after each of its events."""
+
+    def __init__(self, excerpt: Excerpt, history: ObjectLife) -> None:
+        self._excerpt = excerpt
+        self._history = history
+        self._events = of_pods = decode_in_order(history.events)
+        until = excerpt.last_position
+        if excerpt.ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):  # Pods join and leave groups
+            of_pods = read_events_of(excerpt.cluster.log, pod_subjects_in(self._events), until)
+        followed = follow_pods_and_their_nodes(excerpt.cluster, of_pods, until)
+        positions = (event.position for event in self._events)
+        self.stages = {each: followed.stages[each] for each in positions if each in followed.stages}
+        self.pods = list({life.uid: life for life, _ in self.stages.values()}.values())
+
+    @cached_property
+    def job(self) -> LoggedJob:
+        return LoggedJob(self._excerpt.cluster.state, log_subject_of_job(self._excerpt.ref), self._events)
+
+    @property
+    def known_since(self) -> int | None:
+        """Return when the log first saw the job, if the job may have had other Pods before; else None."""
+        cluster = self._excerpt.cluster
+        seen = self._history.events[0].at
+        created = self._history.created or seen
+        if seen - created < _SEEN_LATE_US:
+            return None
+        older = [pod for pod in self.pods if pod.created <= seen]
+        wanted = self.job.demands[0].wanted if self.job.demands else 0
+        is_known = are_first_pods(older, created, wanted or 1) and not is_dump(cluster, cluster.state)
+        return None if is_known else seen

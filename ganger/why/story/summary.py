@@ -1,0 +1,91 @@
+"""The sentence that opens a story: how long the job waited and ran. A wait lasts until its Pods run."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.lives.runs import Activity, JobLife, Period, length_of
+
+_USUAL_STARTUP_US: Final = 10 * SECOND
+_NOTABLE_US: Final = 60 * SECOND
+"""The summary mentions so long a part of a life, however long the whole was."""
+
+
+def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -> str:
+    """Return a sentence such as `waited 9d19h, and ran for 3m5s`.
+
+    If the job may have had other Pods before the time `known_since`, only the time from then on counts.
+    """
+    if not life.periods:
+        return "neither waits nor runs"
+    last = life.periods[-1]
+    begin = known_since or life.periods[0].since
+    periods = [replace(each, since=max(each.since, begin)) for each in life.periods]
+    waited = length_of((each for each in periods if each.is_wait), now)
+    ran = length_of((each for each in periods if each.activity is Activity.RUNS), now)
+    is_running = last.activity is Activity.RUNS
+    if known_since is not None and waited + ran < SECOND:
+        return "waits" if last.is_wait else "runs" if is_running else "neither waits nor runs"
+    starts = len(life.runs())
+    if life.started is not None and not starts:
+        return "has started, but the log lacks its Pods"
+    first = _describe_wait_and_run(
+        waited, ran, starts, is_running=is_running, is_waiting=last.is_wait, is_seen_late=bool(known_since)
+    )
+    notable = max(SECOND, min((waited + ran) // 10, _NOTABLE_US))
+    clauses = [first, *_name_parts_of_wait(life, begin, now, notable), *_other_times(periods, now, notable)]
+    if known_since is not None:
+        clauses.append(f"the log lacks its first {format_two_units(known_since - life.periods[0].since)}")
+    return "; ".join(clauses)
+
+
+def _name_parts_of_wait(life: JobLife, begin: int, now: int, notable: int) -> Iterator[str]:
+    """Name the parts of the wait that a report has in columns of their own."""
+    parts = []
+    if life.bound is not None:
+        startup = (life.started or life.over or now) - max(life.bound, begin)
+        if startup >= max(notable, _USUAL_STARTUP_US):
+            parts.append(f"{format_two_units(startup)} of startup")
+    after_stops = sum(max(min(end, now) - max(since, begin), 0) for since, end in life.waits_after_stops())
+    if after_stops >= SECOND:
+        parts.append(f"{format_two_units(after_stops)} after stops")
+    if parts:
+        yield f"the wait includes {' and '.join(parts)}"
+
+
+def _other_times(periods: Sequence[Period], now: int, notable: int) -> Iterator[str]:
+    partly = length_of((each for each in periods if each.is_partial), now)
+    if partly >= notable:
+        yield f"for {format_two_units(partly)}, only some of its Pods had nodes"
+    suspended = length_of((each for each in periods if each.activity is Activity.SUSPENDED), now)
+    if periods[-1].activity is Activity.SUSPENDED:
+        yield "it is suspended"
+    elif suspended >= SECOND:
+        yield f"it was suspended for {format_two_units(suspended)}"
+
+
+def _describe_wait_and_run(
+    waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool, is_seen_late: bool
+) -> str:
+    wait, run = format_two_units(waited), format_two_units(ran)
+    if not starts:
+        if is_waiting:
+            return f"has waited at least {wait}" if waited >= SECOND else "waits"
+        return f"waited {wait}, and never started" if waited >= SECOND else "never started"
+    if waited >= SECOND:
+        first = f"waited {wait}, and "
+    elif is_seen_late:
+        first = ""  # it may have waited before the log began
+    else:
+        first = "started at once, and "
+    if is_running and ran < SECOND:
+        return f"{first}runs"
+    run = f"at least {run}" if is_running else run
+    length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
+    if is_waiting:
+        in_all = f"; it has waited at least {wait} in all" if waited >= SECOND else ""
+        return f"ran {length}, and waits again{in_all}"
+    return f"{first}{'has run' if is_running else 'ran'} {length}"
