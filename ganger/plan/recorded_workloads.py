@@ -25,12 +25,12 @@ from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
+from ganger.domain.workloads.lives.pod_life import SeenTime
 from ganger.domain.workloads.queues.kueue.reading import ParsedKueueObjects
 from ganger.domain.workloads.queues.kueue.workloads import admission_gate_annotation
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.plan.load import KueueDelays, LoadJob, LoadWorkload, TemplateIndex
 from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
-from ganger.report.pod_life import SeenTime
 from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
 

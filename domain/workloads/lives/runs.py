@@ -77,6 +77,11 @@ class Run(NamedTuple):
     waited: int
     stops: tuple[Stop, ...]
 
+    def continued_by(self, later: "Run") -> "Run":
+        return self._replace(
+            ended=later.ended, size=max(self.size, later.size), stops=self.stops + later.stops
+        )
+
 
 class JobLife(NamedTuple):
     """A job's periods, which follow each other without a gap.
@@ -96,12 +101,13 @@ class JobLife(NamedTuple):
         return self.periods[-1].since if is_over else None
 
     def runs(self) -> list[Run]:
-        runs = []
-        waited = first_stop = 0
+        runs: list[Run] = []
+        pause: list[Period] = []
+        first_stop = 0
         for is_run, group in groupby(self.periods, lambda each: each.activity is Activity.RUNS):
             periods = list(group)
             if not is_run:
-                waited = length_of(each for each in periods if each.is_wait)
+                pause = periods
                 continue
             started = periods[0].since
             ended = periods[-1].until
@@ -110,7 +116,11 @@ class JobLife(NamedTuple):
             first_stop = bisect_left(self.stops, earliest, lo=first_stop, key=_time_of)
             stops = self.stops[first_stop : bisect_right(self.stops, ended + SECOND, key=_time_of)]
             first_stop += len(stops)
-            runs.append(Run(started, ended, max(each.size for each in periods), waited, tuple(stops)))
+            waited = length_of(each for each in pause if each.is_wait)
+            run = Run(started, ended, max(each.size for each in periods), waited, tuple(stops))
+            if runs and _outlasts(runs[-1], pause):
+                run = runs.pop().continued_by(run)
+            runs.append(run)
         return runs
 
     def waits_after_stops(self) -> Iterator[tuple[int, int]]:
@@ -142,6 +152,12 @@ class JobLife(NamedTuple):
         for stop in self.stops:
             is_known = stop.ran_for is not None and (is_complete or stop in run_times)
             yield replace(stop, ran_for=run_times.get(stop)) if is_known else stop
+
+
+def _outlasts(run: Run, pause: Iterable[Period]) -> bool:
+    """Whether a job kept its nodes in a pause, and was not stopped, as when a node was silent for a time."""
+    was_stopped = bool(run.stops) and run.stops[-1].at >= run.ended - _REACTION_US
+    return not was_stopped and all(each.activity is Activity.STARTS for each in pause)
 
 
 def length_of(periods: Iterable[Period], now: int = LATEST) -> int:
