@@ -42,6 +42,19 @@ class FollowedPods:
     def lives(self) -> list[PodLife]:
         return list(self.follower.by_uid.values())
 
+    def positions_of_reaching(self, stage: LifeStage) -> dict[str, int]:
+        """Return by uid the position since which each Pod is in `stage` or a later stage."""
+        positions: dict[str, int] = {}
+        for position, (life, reached) in self.stages.items():
+            if reached >= stage:
+                positions.setdefault(life.uid, position)
+            else:
+                positions.pop(life.uid, None)
+        # A pruned log can lack the event.
+        return {
+            life.uid: positions.get(life.uid, life.position) for life in self.lives if life.stage >= stage
+        }
+
 
 def read_events_of(log: EventLog, subjects: Iterable[str], until: int) -> list[ev.Event]:
     """Return the events about some objects that can change a life, in the order of the log."""

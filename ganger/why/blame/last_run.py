@@ -26,16 +26,15 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.past_runs import (
     MAX_EVENTS,
     JobVersion,
-    PodLife,
+    PastPods,
     facts_if_valid,
     gang_minimums,
     has_started,
-    last_pods_bound_together,
-    pod_lives,
     read_job_versions,
     recent_events,
 )
@@ -63,7 +62,7 @@ def changes_since_last_run(case: Case) -> list[Change]:
         if group.kind == POD_GROUP.name and not (case.job.parts and _follows_job(case, group)):
             changes += _changes_of_gang(case, group)
     if case.ref.kind == POD.name:
-        last = last_pods_bound_together(pod_lives(recent_events(case, case.ref.subject)), 1)
+        last = PastPods(case, recent_events(case, case.ref.subject)).of_last_run(1)
         changes += _changes_of_bare_pods(case, last)
     return sorted(changes, key=lambda change: change.position)
 
@@ -162,11 +161,11 @@ def _event_that_set(field: FieldChange, versions: Sequence[JobVersion]) -> Event
 
 def _changes_of_gang(case: Case, group: Group) -> Iterator[Change]:
     events = recent_events(case, group.subject, MAX_EVENTS + _EVENTS_PER_POD * len(case.job.pods))
-    lives = pod_lives(events)
+    pods = PastPods(case, events)
     end = MAX_POSITION
     for position, _, minimum in list(gang_minimums(events))[::-1][:MAX_RUNS]:
-        last = last_pods_bound_together([each for each in lives if each.bound < end], minimum)
-        if any(each.bound > position for each in last):
+        last = pods.of_last_run(minimum, after=position, before=end)
+        if last:
             break
         end = position
     else:
@@ -186,11 +185,11 @@ def _changes_of_gang(case: Case, group: Group) -> Iterator[Change]:
 def _changes_of_bare_pods(case: Case, last: Sequence[PodLife]) -> Iterator[Change]:
     """Compare each waiting Pod with the earlier Pod of its name, or else with the most similar Pod."""
     running = {pod.arrival for pod in case.job.bound}
-    if not last or any(each.created in running for each in last):
+    if not last or any(each.position in running for each in last):
         return
     waiting = sorted(case.job.pending, key=lambda pod: pod.arrival)
-    manifests = case.manifests_at([*(each.created for each in last), *(pod.manifest for pod in waiting)])
-    earlier = {each.key: _spec_without_node(manifests[each.created]) for each in last}
+    manifests = case.manifests_at([*(each.position for each in last), *(pod.manifest for pod in waiting)])
+    earlier = {each.key: _spec_without_node(manifests[each.position]) for each in last}
     distinct = list({repr(each): each for each in earlier.values()}.values())
     found: dict[str, tuple[tuple[FieldChange, ...], list[Pod]]] = {}
     for pod in waiting:

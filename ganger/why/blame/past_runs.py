@@ -5,16 +5,20 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from msgspec.json import decode
+from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP
+from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.domain.workloads.lives.runs import Activity, job_life
+from ganger.history.followed_pods import decode_in_order, follow_pods, read_events_of
 from ganger.history.job_subjects import subjects_of_job
 from ganger.history.lives import log_subject_of_job
-from ganger.store.chain import StoredEvent
 from ganger.store.log import MAX_POSITION
 from ganger.why.blame.written_fields import written_differences
 from ganger.why.case.case import Case
@@ -37,16 +41,6 @@ class JobVersion:
     latest: Mapping[str, Any]
     pods_since: int
     end: int = MAX_POSITION
-
-
-@dataclass
-class PodLife:
-    """The positions at which a Pod was created, bound and deleted."""
-
-    key: str
-    created: int
-    bound: int = MAX_POSITION
-    deleted: int = MAX_POSITION
 
 
 def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVersion]:
@@ -78,11 +72,7 @@ def read_job_versions(case: Case, owner: Ref, reader: JobReader) -> list[JobVers
 def recent_events(case: Case, subject: str, limit: int = MAX_EVENTS) -> list[ev.Event]:
     """Return the last events about `subject` up to the moment of `case`, the oldest first."""
     until = (case.original or case).state.position
-    return _decode_in_order(case.cluster.log.history(subject, until=until, limit=limit, newest_first=True))
-
-
-def _decode_in_order(events: Iterable[StoredEvent]) -> list[ev.Event]:
-    return [EVENT_READER.decode_event(each.type, each.line) for each in sorted(set(events))]
+    return decode_in_order(case.cluster.log.history(subject, until=until, limit=limit, newest_first=True))
 
 
 def _is_edit_by_user(reader: JobReader, before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
@@ -123,16 +113,14 @@ def has_started(case: Case, reader: JobReader, version: JobVersion) -> bool:
         needed = min(needed, sum(gangs.values()))
     elif facts.pods_need_each_other is None:
         needed = min(needed, 1)
-    return bool(needed and last_pods_bound_together(pod_lives(events), needed))
+    return bool(needed and PastPods(case, events, created_after=version.pods_since).of_last_run(needed))
 
 
 def _events_of_pods_and_groups(case: Case, job: Ref) -> list[ev.Event]:
     subjects = subjects_of_job(case.cluster, job)
     subjects = [each for each in subjects if Ref.parse(each).kind in (POD.name, POD_GROUP.name)]
     until = (case.original or case).state.position
-    return _decode_in_order(
-        each for _, each in case.cluster.log.events_with_their_subject(subjects, until=until)
-    )
+    return read_events_of(case.cluster.log, subjects, until)
 
 
 def gang_minimums(events: Iterable[ev.Event]) -> Iterator[tuple[int, str, int]]:
@@ -144,32 +132,44 @@ def gang_minimums(events: Iterable[ev.Event]) -> Iterator[tuple[int, str, int]]:
             yield event.position, payload.key, group.min_count
 
 
-def pod_lives(events: Iterable[ev.Event]) -> list[PodLife]:
-    """Return the lives of the Pods that are created in `events`."""
-    lives: list[PodLife] = []
-    present: dict[str, PodLife] = {}
-    for event in events:
-        match event.payload:
-            case ev.PodAdded(key=key, node=node):
-                present[key] = PodLife(key, event.position, event.position if node else MAX_POSITION)
-                lives.append(present[key])
-            case ev.PodBound(pod=key) | ev.PodPlaced(pod=key) if key in present:
-                present[key].bound = event.position
-            case ev.PodDeleted(key=key) if key in present:
-                present.pop(key).deleted = event.position
-            case _:
-                pass
-    return lives
+class PastPods:
+    """The Pods in `events` that got a node, and were created after a position.
 
+    A simulated cluster can have several runs at one time. To keep their order, each time of a life is moved
+    by as many microseconds as the position of its event.
+    """
 
-def last_pods_bound_together(lives: Sequence[PodLife], needed: int) -> list[PodLife]:
-    """Return the Pods on nodes at the last binding after which there were `needed`, if there is one."""
-    bound = [each for each in lives if each.bound < MAX_POSITION]
-    steps = sorted([*((each.bound, 1) for each in bound), *((each.deleted, -1) for each in bound)])
-    on_nodes = 0
-    last = 0
-    for position, step in steps:
-        on_nodes += step
-        if step > 0 and on_nodes >= needed:
-            last = position
-    return [each for each in bound if each.bound <= last < each.deleted]
+    def __init__(self, case: Case, events: Sequence[ev.Event], created_after: int = 0) -> None:
+        followed = follow_pods(case.cluster, events)
+        self._bindings = followed.positions_of_reaching(LifeStage.ON_NODE)
+        self._ends = followed.positions_of_reaching(LifeStage.LEAVING)
+        self._lives = [
+            replace(
+                life,
+                created=life.created + life.position,
+                bound=life.bound + self._bindings[life.uid],
+                started=None,  # here, only nodes make a run
+                ended=life.ended and life.ended + self._ends[life.uid],
+            )
+            for life in followed.lives
+            if life.bound is not None and life.position > created_after
+        ]
+
+    def of_last_run(self, needed: int, after: int = 0, before: int = MAX_POSITION) -> list[PodLife]:
+        """Return the Pods on nodes at the last binding with which the job had its `needed` Pods on nodes.
+
+        Empty if there is no such binding between the two positions.
+        """
+        lives = [
+            life
+            for life in self._lives
+            if self._bindings[life.uid] < before and self._ends.get(life.uid, MAX_POSITION) > after
+        ]
+        periods = job_life(lives, [Demand(needs=max(needed, 1))], created=0).periods
+        bindings = {life.bound for life in lives if self._bindings[life.uid] > after}
+        starts = [
+            each.since for each in periods if each.activity is Activity.STARTS and each.since in bindings
+        ]
+        if not starts:
+            return []
+        return [life for life in lives if (life.bound or 0) <= starts[-1] <= (life.ended or LATEST)]

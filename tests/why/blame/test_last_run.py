@@ -97,6 +97,19 @@ def test_run_that_never_started_is_passed_over(tmp_path):
         assert values(changes_that_help(case)) == [[(GPU, "4", "16")]]
 
 
+@pytest.mark.parametrize("is_deleted", [False, True], ids=["failed", "failed and deleted"])
+def test_pod_and_its_replacement_are_not_on_nodes_at_once(tmp_path, is_deleted):
+    present = as_ranks(batch_job(4, 8))
+    bound = list(on_nodes(present))[:3]
+    failed = bound[0] | {"status": {"phase": "Failed"}}
+    replacement = bound[0] | {"metadata": bound[0]["metadata"] | {"name": "train-again", "uid": "again"}}
+    watched = [*past_run(as_ranks(batch_job(2, 8))), *added(*present), *modified(*bound, failed)]
+    if is_deleted:
+        watched += deleted(failed)
+    with case_after(tmp_path, [*watched, *added(replacement)]) as case:
+        assert values(changes_since_last_run(case)) == [[("parallelism", 2, 4), ("completions", 2, 4)]]
+
+
 def test_job_that_never_started_has_no_changes(tmp_path):
     watched = [*past_run(objects_of(batch_job(2, 4)), starts=False), *added(*objects_of(batch_job(2, 16)))]
     with case_after(tmp_path, watched) as case:
