@@ -284,3 +284,16 @@ def test_replacement_pod_of_indexed_job_is_matched_to_victim_by_index(sqlite_sto
     night.run(short_again, 20, 50)
     night.run(long_again, 50, 150)
     assert night.fork(_add_node, 60) == {"a-0": "Succeeded", "a-1": "Running"}
+
+
+def test_pod_whose_end_was_seen_late_runs_for_its_real_time(sqlite_store: Store) -> None:
+    record = Record(sqlite_store)
+    train = _job_pod("train")
+    ended = _in_phase(train, "Succeeded")
+    state = {"terminated": {"exitCode": 0, "finishedAt": rfc3339(VIRTUAL_START_US + 160 * SECOND)}}
+    ended["status"]["containerStatuses"] = [{"name": "main", "state": state}]
+    record.at(10, train, change="ADDED")
+    record.at(100, _in_phase(train, "Running"))
+    record.at(900, ended)
+    phases = [list(record.fork(_no_change, second).values()) for second in (69, 71)]
+    assert phases == [["Running"], ["Succeeded"]]

@@ -152,7 +152,7 @@ class PodFollower:
         life = self.by_uid.get(pod.uid)
         if life is None:
             life = PodLife(key=pod.key, uid=pod.uid, group=pod.group, position=pod.arrival)
-            life.created = self.seen.log_or_object_time(pod.created_us)
+            life.created = SeenTime(pod.queued_us, self.seen.slack).log_or_object_time(pod.created_us)
             life.index = dict(pod.labels).get(COMPLETION_INDEX, "")
             self.adopt(life, exists=True)
         _set_gates(life, pod.spec.gates, life.created)

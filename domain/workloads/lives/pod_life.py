@@ -120,6 +120,16 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     def has_room(self) -> bool:
         return LifeStage.ASSUMED <= self.stage <= LifeStage.LEAVING
 
+    @property
+    def is_victim(self) -> bool:
+        """Whether a scheduler has evicted it."""
+        return self.preempted is not None or self.was_released
+
+    @property
+    def over(self) -> int | None:
+        """Since when it has ended and has no room."""
+        return None if self.has_room else self.left or self.ended
+
     def add_sign(self, sign: StopSign) -> None:
         """Keep a new sign, unless it is the exit code of a container that the Pod's deletion has killed."""
         follows_deletion = self.was_deleted and sign.at > (self.ended or 0) - SECOND

@@ -371,7 +371,7 @@ def _verdict_and_wait_text(course: EntityOutcome) -> str:
     when = f"after {format_duration(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
     if course.verdict in (VerdictKind.SCHEDULED, VerdictKind.PARTLY_SCHEDULED, CANNOT_TELL):
         return f"{course.verdict} {when}"
-    return f"Started {when}, then {course.verdict}"
+    return f"Scheduled {when}, then {course.verdict}"
 
 
 def _describe_gang_below_minimum(gang: BelowMinimum) -> str:

@@ -6,10 +6,12 @@ from collections.abc import Iterable
 from typing import Literal, TypeAlias
 
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.log.events import Event, PodEvicted
+from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.history.timeline import ResourceInTime, resource_amounts_in
+from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.counterfactuals.goal import StartGoal
@@ -57,17 +59,20 @@ class TimelineRecorder:
         self._goal = goal
         self._begin = fork.clock.now()
         self._totals: list[tuple[int, Totals]] = []
+        self._lives = ForkLives(fork.state)
         self._preempted: Counter[str] = Counter()
+        self._counted_victims = {pod.uid for pod in fork.state.pods.values() if pod.disruption is not None}
+        """The victims of the time before the fork do not count again."""
         self.start: StartInFork | None = None
         self.active: dict[str, Activity] = {}
         self.turns: dict[str, list[tuple[int, Activity | None]]] = {}
-        fork.cluster.listen(self._count_victims)
+        fork.cluster.listen(self._follow_events)
 
     def record_state(self) -> None:
         """Record the current resource use and job states. Call this before each clock advance."""
         state, now = self._fork.state, self._fork.clock.now()
         self._totals.append((now, totals_of(state)))
-        active = _activity_by_job(state)
+        active = self._activity_by_job(state)
         for job in self.active | active:
             if active.get(job) != self.active.get(job):
                 self.turns.setdefault(job, []).append((now, active.get(job)))
@@ -97,22 +102,24 @@ class TimelineRecorder:
         _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
         return resource_amounts_in(totals, [wanted])
 
-    def _count_victims(self, state: State, events: Iterable[Event]) -> None:
-        for event in events:
-            if isinstance(event.payload, PodEvicted):
-                pod, group = event.payload.pod, event.payload.group
-                self._preempted[f"Pod/{pod}" if group is None else state.forest.root_entity_name(group)] += 1
+    def _follow_events(self, state: State, events: Iterable[Event]) -> None:
+        for life in filter(None, map(self._lives.apply, events)):
+            if life.is_victim and life.uid not in self._counted_victims:
+                self._counted_victims.add(life.uid)
+                self._preempted[_job_of(state, life)] += 1
+
+    def _activity_by_job(self, state: State) -> dict[str, Activity]:
+        activities: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
+        for key, pod in state.pods.items():
+            life = self._lives.life_of(key)
+            # A Pod that has left its gang to a new run does not make that gang run.
+            if life is not None and life.bound is not None and life.has_room and life.group == pod.group:
+                activities[_job_of(state, life)] = "runs"
+        return activities
 
 
-def _activity_by_job(state: State) -> dict[str, Activity]:
-    activities: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
-    for group, members in state.members.items():
-        if members.bound:
-            activities[state.forest.root_entity_name(group)] = "runs"
-    for pod in state.pods.values():
-        if pod.group is None and pod.bound_to is not None and not pod.terminal:
-            activities[pod.subject] = "runs"
-    return activities
+def _job_of(state: State, life: PodLife) -> str:
+    return f"Pod/{life.key}" if life.group is None else state.forest.root_entity_name(life.group)
 
 
 def _bound_and_pending_counts(state: State, goal: StartGoal) -> tuple[int, int]:

@@ -1,5 +1,6 @@
 """Tracks the starts, evictions and verdicts of groups and single Pods in a fork."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
 import msgspec
@@ -12,33 +13,19 @@ from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
     AGREES,
-    Added,
-    BindingFailed,
-    ClaimChange,
-    Deleted,
     Event,
-    GroupAttempted,
     NodeAdded,
     NodeDeleted,
-    NodesHeld,
-    ObservedPayload,
-    PodAdded,
-    PodAssumed,
-    PodBound,
-    PodDeleted,
     PodEvicted,
     PodGroupAdded,
     PodGroupDeleted,
     PodGroupUpdated,
-    PodNominated,
-    PodUpdated,
-    SchedulerConfigured,
-    Setback,
-    Updated,
-    only_changes_group,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
+from ganger.history.recent_versions import is_dump
+from ganger.whatif.forking.fork_lives import ForkLives
 from ganger.whatif.forking.forks import Fork
 from ganger.why.explaining.explain import explain
 
@@ -98,19 +85,19 @@ class OutcomeTracker:
 
     def __init__(self, fork: Fork) -> None:
         self._fork = fork
-        self._began: dict[str, int] = {}
-        self._started: dict[str, int] = {}
-        self._nodes: dict[str, dict[str, str]] = {}
-        self._evicted: dict[str, list[Victim]] = {}
-        self._orphaned: dict[str, list[Orphan]] = {}
-        self._former_members: set[str] = set()
-        """The Pods that have left their gang to a new run. They are no jobs of their own."""
-        self._left: dict[str, str] = {}
-        """The nodes that were deleted, by the Pods that are still on them."""
+        self._lives = ForkLives(fork.state)
+        self._waits_from = fork.state.at if is_dump(fork.cluster, fork.state) else 0
+        self._waiting = defaultdict[str, dict[str, PodLife]](dict)
+        """By entity and uid, the Pods that have waited for a node in the fork."""
+        self._entity_of: dict[str, str] = {}
+        """The entities of these Pods, by uid."""
+        self._on_removed_nodes = defaultdict[str, dict[str, PodLife]](dict)
+        self._evicted = defaultdict[str, list[Victim]](list)
         self._touched: set[str] = set()
         self._unexplained = dict(_unmodelled_refusal_reasons(fork.state))
-        for pod in _pending_pods(fork.state):
-            self._record_wait_start(_entity_name(pod.group, pod.key), pod.queued_us)
+        assumed = (pod for pod in fork.state.pods.values() if pod.assumed is not None)
+        for life in self._lives_of([*_pending_pods(fork.state), *assumed]):
+            self._file_under_entity(life)
         fork.cluster.listen(self._record_events)
 
     def waiting_or_touched_entities(self) -> set[str]:
@@ -130,18 +117,19 @@ class OutcomeTracker:
         else:
             verdict = VerdictKind.GATED if pods else VerdictKind.DELETED
         bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
-        started, began = self._started.get(entity), self._began.get(entity)
-        left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
+        lives = self._waiting[entity].values()
+        started = min((life.bound for life in lives if life.bound is not None), default=None)
+        began = max(min((life.created for life in lives), default=0), self._waits_from)
         unread = self.unread_kinds_for(entity)
         return EntityOutcome(
             verdict=CANNOT_TELL if unread or self.unmodelled_reasons_for(entity) else str(verdict),
             pods=len(pods),
             bound=len(bound),
             started=None if started is None else rfc3339_micro(started),
-            waited_us=None if started is None or began is None else started - began,
-            nodes=dict(sorted((self._nodes.get(entity, {}) | bound).items())),
+            waited_us=None if started is None else started - began,
+            nodes=dict(sorted((self._new_nodes_of(entity) | bound).items())),
             evicted=tuple(self._evicted.get(entity, ())),
-            orphaned=(*self._orphaned.get(entity, ()), *left),
+            orphaned=tuple(map(_orphan_of, self._on_removed_nodes[entity].values())),
             unread=unread,
         )
 
@@ -150,79 +138,72 @@ class OutcomeTracker:
         state = self._fork.state
         if state.observed is None:
             return ()
-        placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
+        placed = [state.pods[key] for key in self._new_nodes_of(entity) if key in state.pods]
         return tuple(kind.name for kind in unread_kinds_needed_by(state, placed))
 
     def unmodelled_reasons_for(self, entity: str) -> tuple[str, ...]:
         """Return the real scheduler's refusal reasons that ganger lacks, if the fork bound the Pods."""
-        return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
+        return self._unexplained.get(entity, ()) if self._new_nodes_of(entity) else ()
+
+    def _new_nodes_of(self, entity: str) -> dict[str, str]:
+        """Return the node of each Pod that the fork has bound and not evicted."""
+        lives = self._waiting[entity].values()
+        return {life.key: life.node for life in lives if life.bound is not None and not life.is_victim}
 
     def _record_events(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
+            if (life := self._lives.apply(event)) is not None:
+                self._file_under_entity(life)
             match event.payload:
-                case PodUpdated(group=None, node=str()) as moved if only_changes_group(moved):
-                    self._former_members.add(moved.key)
-                case PodUpdated(key=key) | PodDeleted(key=key) if key in self._former_members:
-                    self._left.pop(key, None)
-                case PodAdded() as added:
-                    self._former_members.discard(added.key)
-                    self._record_wait_start(_entity_name(added.group, added.key), event.at)
-                case PodUpdated() | PodDeleted() as changed:
-                    entity = self._mark_entity_touched(changed.group, changed.key)
-                    if changed.key in self._left:
-                        self._record_orphan_end(state.pods.get(changed.key), changed.key, entity, event.at)
                 case PodGroupAdded() | PodGroupUpdated() | PodGroupDeleted() as group:
-                    self._mark_entity_touched(group.key, "")
-                case PodBound() as bound:
-                    entity = self._mark_entity_touched(bound.group, bound.pod)
-                    self._started.setdefault(entity, event.at)
-                    self._nodes.setdefault(entity, {})[bound.pod] = bound.node
-                case NodeDeleted() as gone:
-                    for pod in state.pods.values():
-                        if pod.node == gone.key and pod.deletion is None and not pod.terminal:
-                            self._mark_entity_touched(pod.group, pod.key)
-                            self._left[pod.key] = gone.key
-                case NodeAdded() as back:
-                    self._left = {pod: node for pod, node in self._left.items() if node != back.key}
-                case BindingFailed() as failed:
-                    self._nodes.get(self._mark_entity_touched(failed.group, failed.pod), {}).pop(
-                        failed.pod, None
-                    )
+                    self._touched.add(_entity_name(group.key, ""))
+                case NodeDeleted(key=node):
+                    self._note_removed_node(state, node)
+                case NodeAdded(key=node):
+                    self._note_added_node(node)
                 case PodEvicted() as evicted:
-                    entity = self._mark_entity_touched(evicted.group, evicted.pod)
-                    self._nodes.get(entity, {}).pop(evicted.pod, None)
-                    self._left.pop(evicted.pod, None)
-                    self._evicted.setdefault(entity, []).append(
-                        Victim(
-                            pod=evicted.pod,
-                            preemptor=evicted.preemptor,
-                            time=rfc3339_micro(event.at),
-                            released=evicted.released or UNSET,
-                        )
+                    victim = Victim(
+                        pod=evicted.pod,
+                        preemptor=evicted.preemptor,
+                        time=rfc3339_micro(event.at),
+                        released=evicted.released or UNSET,
                     )
-                case Added() | Updated() | Deleted() | SchedulerConfigured():
-                    pass
-                case GroupAttempted() | PodAssumed() | PodNominated() | NodesHeld():
-                    pass
-                case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
+                    self._evicted[_entity_name(evicted.group, evicted.pod)].append(victim)
+                case _:
                     pass
 
-    def _record_orphan_end(self, pod: Pod | None, key: str, entity: str, at: int) -> None:
-        """Record the end of a Pod on a deleted node, unless it was deleted by a request."""
-        if pod is None or pod.terminal:
-            orphan = Orphan(pod=key, node=self._left.pop(key), ended=rfc3339_micro(at))
-            self._orphaned.setdefault(entity, []).append(orphan)
-        elif pod.deletion is not None:
-            del self._left[key]
-
-    def _record_wait_start(self, entity: str, at: int) -> None:
+    def _file_under_entity(self, life: PodLife) -> None:
+        """Note that a Pod waits or has changed. It can join its group after its creation."""
+        entity = _entity_name(life.group, life.key)
         self._touched.add(entity)
-        self._began[entity] = min(at, self._began.get(entity, at))
+        if life.stage is LifeStage.LEAVING:  # a request or a scheduler ends it, not its node
+            self._on_removed_nodes[entity].pop(life.uid, None)
+        before = self._entity_of.get(life.uid)
+        if before is not None:
+            del self._waiting[before][life.uid]
+        if before is not None or life.stage < LifeStage.ON_NODE:
+            self._entity_of[life.uid] = entity
+            self._waiting[entity][life.uid] = life
 
-    def _mark_entity_touched(self, group: str | None, pod: str) -> str:
-        entity = _entity_name(group, pod)
-        self._touched.add(entity)
-        return entity
+    def _note_removed_node(self, state: State, node: str) -> None:
+        for life in self._lives_of(pod for pod in state.pods.values() if pod.node == node):
+            if life.stage is LifeStage.ON_NODE:
+                self._file_under_entity(life)
+                self._on_removed_nodes[_entity_name(life.group, life.key)][life.uid] = life
+
+    def _note_added_node(self, node: str) -> None:
+        for lives in self._on_removed_nodes.values():
+            for life in [each for each in lives.values() if each.node == node and each.ended is None]:
+                del lives[life.uid]
+
+    def _lives_of(self, pods: Iterable[Pod]) -> Iterator[PodLife]:
+        return filter(None, (self._lives.life_of(pod.key) for pod in pods))
+
+
+def _orphan_of(life: PodLife) -> Orphan:
+    return Orphan(
+        pod=life.key, node=life.node, ended=None if life.ended is None else rfc3339_micro(life.ended)
+    )
 
 
 def _entity_name(group: str | None, pod: str) -> str:

@@ -3,9 +3,10 @@
 import heapq
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from copy import copy
 from dataclasses import dataclass
 from itertools import count
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
@@ -13,17 +14,16 @@ from msgspec.structs import replace
 
 from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
-from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import OBSERVER, canonical_json
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod, PodStage
+from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import read_pod
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.history.history import pod_phase_in
-from ganger.history.lookup.deleted import has_deletion_timestamp
+from ganger.history.followed_pods import UNREAD_TYPES
 from ganger.store.log import EventLog
 from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update
 from ganger.worker.batch import Batch
@@ -31,87 +31,6 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing_manifest
 from ganger.worker.cycle_worker import earliest_time
 from ganger.worker.kubelet import pod_status_of
-
-
-class RecordedPodTimes(msgspec.Struct, kw_only=True):
-    """The times of a recorded Pod, in microseconds; None if the record ends before.
-
-    The Pod got its node at `placed`. At `stopped` it finished, or its deletion began. From `ended` on it used
-    no resources, and at `gone` its object was removed. `phase` is set if it finished before any deletion.
-    """
-
-    placed: int | None = None
-    stopped: int | None = None
-    ended: int | None = None
-    gone: int | None = None
-    phase: str | None = None
-    preempted: bool = False
-
-    @property
-    def was_deleted(self) -> bool:
-        """Return True if the Pod was stopped before it finished, other than by preemption."""
-        return self.stopped is not None and self.phase is None and not self.preempted
-
-    def finish_time_if_started_at(self, start: int | None) -> int | None:
-        """Return when the Pod finishes if it gets its node at `start`; None if that is not known."""
-        if self.preempted or self.phase is None:
-            return None
-        return _shifted_end_time(self.ended, self.placed, start)
-
-    def shutdown_time_if_evicted_at(self, eviction: int) -> int | None:
-        """Return when the Pod has shut down if it is evicted at `eviction`; None if that is not known."""
-        if self.placed is None or self.phase is not None:
-            return None
-        return _shifted_end_time(self.ended, self.stopped, eviction)
-
-
-def read_pod_times(
-    log: EventLog, key: str, *, after: int, until: int, placed: int | None = None
-) -> RecordedPodTimes:
-    """Read a Pod's lifecycle times from a range of the log. `placed` is its bind time, if earlier."""
-    life = RecordedPodTimes(placed=placed)
-    for stored in log.history(f"Pod/{key}", after=after, until=until):
-        match EVENT_READER.decode_event(stored.type, stored.line).payload:
-            case ev.PodPlaced() | ev.BindingCompleted():
-                life.placed = stored.at
-            case ev.PodEvicted():
-                life.preempted = True
-            case ev.PodAdded() | ev.PodUpdated() as changed:
-                _update_times_from_pod_event(life, changed, stored.at)
-            case ev.VerdictObserved() as verdict if (
-                verdict.condition == DISRUPTION_TARGET or verdict.reason in PREEMPTION_REASONS
-            ):
-                life.preempted = verdict.status == "True" and verdict.reason in PREEMPTION_REASONS
-            case ev.PodDeleted():
-                life.gone = stored.at
-                _set_stop_and_end_if_unset(life, stored.at)
-                break
-            case _:
-                pass
-    return life
-
-
-def _update_times_from_pod_event(
-    life: RecordedPodTimes, changed: ev.PodAdded | ev.PodUpdated, at: int
-) -> None:
-    if changed.node is not None:
-        life.placed = life.placed or at
-    if has_deletion_timestamp(changed):
-        life.stopped = life.stopped or at
-    phase = pod_phase_in(changed)
-    if phase in TERMINAL_PHASES:
-        if life.stopped is None and life.placed is not None:
-            life.phase = phase
-        _set_stop_and_end_if_unset(life, at)
-
-
-def _set_stop_and_end_if_unset(life: RecordedPodTimes, at: int) -> None:
-    life.stopped, life.ended = life.stopped or at, life.ended or at
-
-
-def _shifted_end_time(end: int | None, begin: int | None, new_begin: int | None) -> int | None:
-    return None if end is None or begin is None or new_begin is None else new_begin + end - begin
-
 
 # Creates and ends the Pods of a record in a fork, which has a scheduler of its own.
 #
@@ -135,9 +54,9 @@ class ReplayedPod:
     key: str
     uid: str
     manifest: int
-    life: RecordedPodTimes
-    ends_like: RecordedPodTimes
-    """The times that decide the Pod's end: its own, its replacement's, or its group's last member's."""
+    life: PodLife
+    ends_like: PodLife
+    """The life that decides the Pod's end: its own, its replacement's, or its group's last member's."""
     started: int | None = None
     creation: ev.PodAdded | None = None
     """The pending creation of the Pod. It is delayed while the name is taken, or by a `stand_in`."""
@@ -161,36 +80,54 @@ class ReplayedPod:
         if pod is None:
             return None
         if pod.terminal:
-            return life.gone if pod.deletion is None else self.life.gone
+            return life.removed if pod.deletion is None else self.life.removed
         if pod.deletion_observed:
-            return self.life.ended
-        evicted = None if pod.deletion is None else self.life.shutdown_time_if_evicted_at(pod.deletion.at)
-        if not life.was_deleted:
-            return earliest_time(evicted, life.finish_time_if_started_at(self.started))
+            return self.life.over
+        evicted = None if pod.deletion is None else _shutdown_time(self.life, pod.deletion.at)
+        if not _was_cancelled(life):
+            return earliest_time(evicted, _finish_time(life, self.started))
         shuts_down = life is self.life and pod.bound_to is not None
-        return earliest_time(evicted, life.ended if shuts_down else life.stopped)
+        return earliest_time(evicted, life.over if shuts_down else life.ended)
 
 
-class _PodAtFork(NamedTuple):
-    uid: str
-    manifest: int
-    placed: int | None
+def _has_finished(life: PodLife) -> bool:
+    """Return whether a Pod succeeded or failed on its node, before any deletion."""
+    return life.phase in TERMINAL_PHASES and life.bound is not None and not life.was_deleted
+
+
+def _was_cancelled(life: PodLife) -> bool:
+    """Return whether a Pod was stopped before it finished, other than by a scheduler."""
+    return life.ended is not None and not _has_finished(life) and not life.is_victim
+
+
+def _finish_time(life: PodLife, start: int | None) -> int | None:
+    """Return when a Pod finishes if it gets its node at `start`; None if that is not known."""
+    if life.is_victim or not _has_finished(life):
+        return None
+    return _shifted_end_time(life.over, life.bound, start)
+
+
+def _shutdown_time(life: PodLife, eviction: int) -> int | None:
+    """Return when a Pod has shut down if it is evicted at `eviction`; None if that is not known."""
+    if _has_finished(life):
+        return None
+    return _shifted_end_time(life.left, life.ended, eviction)
+
+
+def _shifted_end_time(end: int | None, begin: int | None, new_begin: int | None) -> int | None:
+    return None if end is None or begin is None or new_begin is None else new_begin + end - begin
 
 
 class PodReplayer:
     """Replays the creation and the end of recorded Pods in a fork, up to log position `until`.
 
-    A Pod's times are read lazily, at its first event, so a short simulation reads little.
+    A Pod's life is read lazily, at its first event, so a short simulation reads little.
     """
 
     def __init__(self, log: EventLog, fork: Cluster, until: int) -> None:
         self._log, self._fork, self._after, self._until = log, fork, fork.position, until
-        self._unread = {
-            key: _PodAtFork(
-                pod.uid, pod.manifest, pod.condition.since if pod.node and pod.condition else None
-            )
-            for key, pod in fork.state.pods.items()
-        }
+        self._begin = fork.state.at
+        self._unread = {key: copy(pod) for key, pod in fork.state.pods.items()}
         self._named: defaultdict[str, list[ReplayedPod]] = defaultdict(list)
         self._plans: list[tuple[int, int, ReplayedPod]] = []
         self._order = count()
@@ -199,15 +136,16 @@ class PodReplayer:
     def pods_with_key(self, key: str) -> list[ReplayedPod]:
         """Return the replayed Pods that share this namespace and name, the newest last."""
         if (old := self._unread.pop(key, None)) is not None:
-            life = read_pod_times(self._log, key, after=self._after, until=self._until, placed=old.placed)
-            self._named[key].append(ReplayedPod(key, old.uid, old.manifest, life, life, old.placed))
+            life = self._read_life(key, self._after, old)
+            started = None if old.bound_to is None else life.bound
+            self._named[key].append(ReplayedPod(key, old.uid, old.manifest, life, life, started))
         return self._named[key]
 
     def add(self, added: ev.PodAdded, position: int, victim: ReplayedPod | None) -> None:
         """Add the Pod that the record creates at `position`, as the replacement of `victim` if given."""
-        life = read_pod_times(self._log, added.key, after=position - 1, until=self._until)
-        uid = read_pod(added.object).metadata.uid
-        new = ReplayedPod(added.key, uid, position, life, life, creation=added)
+        life = self._read_life(added.key, position - 1)
+        started = None if added.node is None else life.bound
+        new = ReplayedPod(added.key, life.uid, position, life, life, started, creation=added)
         state = self._fork.state
         older = (each for each in self.pods_with_key(new.key) if each.creation or each.pod_in_fork(state))
         self._named[new.key] = [*older, new]
@@ -215,6 +153,18 @@ class PodReplayer:
             new.stand_in, spared.replacement, spared.ends_like = spared, new, life
             self.schedule_next_step(spared)
         self.schedule_next_step(new)
+
+    def _read_life(self, key: str, after: int, stored: Pod | None = None) -> PodLife:
+        """Follow through the record a Pod that is `stored` at the position `after`, or is added next."""
+        follower = PodFollower(self._fork.state.observed)
+        if stored is not None:
+            follower.add_stored_pod(stored, self._begin)
+        for each in self._log.history(f"Pod/{key}", after=after, until=self._until):
+            if each.type not in UNREAD_TYPES:
+                follower.apply(EVENT_READER.decode_event(each.type, each.line))
+            if key not in follower.present:
+                break
+        return next(iter(follower.by_uid.values()))
 
     def schedule_next_step(self, recorded: ReplayedPod) -> None:
         """Queue the Pod's next creation, end or removal. Stale heap entries are dropped later."""
@@ -238,9 +188,9 @@ class PodReplayer:
             recorded.creation = None
             return
         recorded.replacement = None  # it was not needed
-        pod, phase = self._fork.state.pods[recorded.key], recorded.ends_like.phase
-        if phase is not None and recorded.is_active_in_fork(self._fork.state):
-            batch.set_pod_status(pod.key, pod_status_of(pod, phase, batch.now))
+        pod = self._fork.state.pods[recorded.key]
+        if _has_finished(recorded.ends_like) and recorded.is_active_in_fork(self._fork.state):
+            batch.set_pod_status(pod.key, pod_status_of(pod, recorded.ends_like.phase, batch.now))
         else:
             batch.remove(POD, pod.key)
 
@@ -250,8 +200,8 @@ class PodReplayer:
             each.key
             for named in self._named.values()
             for each in named
-            if each.ends_like.preempted
-            and (each.ends_like.stopped or 0) <= self._fork.clock.now()
+            if each.ends_like.is_victim
+            and (each.ends_like.ended or 0) <= self._fork.clock.now()
             and each.started is not None
             and each.is_active_in_fork(self._fork.state)
         ]
@@ -291,7 +241,7 @@ class RecordReplayer(RequestReplayer):
         self._victims: dict[str, dict[str, ReplayedPod]] = {}
         """The Pods that were preempted in the record and not replaced yet, by `_replacement_key` and key."""
         self._stopped: set[ReplayedPod] = set()
-        self._last_member: dict[str, RecordedPodTimes] = {}
+        self._last_member: dict[str, PodLife] = {}
         """For each group, the last member that stopped in the record without a preemption."""
 
     @property
@@ -370,19 +320,19 @@ class RecordReplayer(RequestReplayer):
         recorded = self._pods.pods_with_key(changed.key)[-1]
         self._pods.schedule_next_step(recorded)
         life, pod = recorded.life, recorded.pod_in_fork(self._fork.state)
-        if life.stopped is not None and life.stopped <= at:
+        if life.ended is not None and life.ended <= at:
             self._record_pod_stop(recorded, changed.group)
         if isinstance(changed, ev.PodDeleted):
-            return not life.preempted
+            return not life.is_victim
         if changed.status is not UNSET:
             return False  # a report of a kubelet
         if recorded.creation is not None:
             recorded.creation = _merge_update_into_pod_added(recorded.creation, changed)
             return True
-        if pod is None or (life.ended is not None and life.ended < at):
+        if pod is None or (life.over is not None and life.over < at):
             return False
         if changed.object is not UNSET:
-            keeps_deletion = life.was_deleted and pod.bound_to is not None and pod.deletion is None
+            keeps_deletion = _was_cancelled(life) and pod.bound_to is not None and pod.deletion is None
             changed = replace(changed, object=_strip_runtime_fields(changed.object, deleted=keeps_deletion))
         return replay_pod_update(batch, self._fork.state, pod, changed)
 
@@ -390,7 +340,7 @@ class RecordReplayer(RequestReplayer):
         if recorded in self._stopped:
             return
         self._stopped.add(recorded)
-        if recorded.life.preempted:
+        if recorded.life.is_victim:
             maker = _replacement_key(recorded.key, self._record.manifest_at(recorded.manifest))
             self._victims.setdefault(maker, {})[recorded.key] = recorded
         elif group is not None:
@@ -413,7 +363,9 @@ class RecordReplayer(RequestReplayer):
             if each in self._stopped
         ]
         for each in left:
-            if last and (each.ends_like.preempted or (last.was_deleted and not each.ends_like.was_deleted)):
+            if last and (
+                each.ends_like.is_victim or (_was_cancelled(last) and not _was_cancelled(each.ends_like))
+            ):
                 each.ends_like = last
                 self._pods.schedule_next_step(each)
         if left:

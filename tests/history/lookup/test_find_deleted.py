@@ -111,7 +111,7 @@ def test_whatif_shows_simulated_start_and_later_deletion_of_a_pod(record: Advisi
     record.write([{"type": "DELETED", "object": waiting}])
     at = Moment(start, record.cluster.event(start).at)
     found = whatif(record.cluster, lambda fork: fork.apply([node("n2")]), at=at)
-    assert "Started immediately, then Deleted, on n2" in render_whatif(found).plain
+    assert "Scheduled immediately, then Deleted, on n2" in render_whatif(found).plain
 
 
 def test_why_of_deleted_job_gives_the_reason_from_before_its_deletion(record: Advising) -> None:
