@@ -61,6 +61,10 @@ class _LoggedObject(NamedTuple):
     position: int
     group: str | None
 
+    @property
+    def is_pod(self) -> bool:
+        return self.subject.startswith(f"{POD.name}/")
+
 
 def stops_of_job(cluster: Cluster, state: State, job: Ref) -> JobStops:
     """Return the stops of the newest job, group or Pod with this name, up to `state`. It may be deleted."""
@@ -345,8 +349,11 @@ def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
                 continue
         metadata = msgspec.json.decode(payload.object)["metadata"]
         created = parse_time_or(metadata.get("creationTimestamp"), event.at)
-        newest[subject] = metadata.get("uid", "")
-        objects.setdefault(newest[subject], _LoggedObject(subject, metadata, created, event.position, group))
+        uid = newest[subject] = metadata.get("uid", "")
+        found = _LoggedObject(subject, metadata, created, event.position, group)
+        known = objects.setdefault(uid, found)
+        if known.is_pod != found.is_pod:  # a gang by labels has the uid of its first Pod
+            objects[uid], objects[f"{uid}/gang"] = (found, known) if found.is_pod else (known, found)
     return objects
 
 

@@ -45,24 +45,21 @@ def _merge(job: TrackedJob, *, is_complete: bool) -> JobStops:
 
 
 def _with_lost_gpu_time(stops: Sequence[Stop], pods: Iterable[TrackedPod]) -> Iterator[DatedStop]:
-    """Give each stop the GPU time of its Pods, from their binding or their last stop until they left."""
+    """Give each stop the GPU time of its Pods, since their binding or their last stop."""
     by_uid = {pod.life.uid: pod for pod in pods}
     counted_until: dict[str, int] = {}
     for stop in stops:
         own = 0
         by_claim: dict[str, int] = {}
-        ended = set(stop.ended_uids)
         for uid in stop.uids:
-            pod = by_uid[uid]
-            until = pod.released if uid in ended and pod.released is not None else stop.at
-            for period in pod.gpu_usage_periods():
-                length = min(period.end or until, until) - max(period.begin, counted_until.get(uid, 0))
+            for period in by_uid[uid].gpu_usage_periods():
+                length = min(period.end or stop.at, stop.at) - max(period.begin, counted_until.get(uid, 0))
                 gpu_time = max(length, 0) * period.gpus
                 if period.claim:
                     by_claim[period.claim] = max(gpu_time, by_claim.get(period.claim, 0))
                 else:
                     own += gpu_time
-            counted_until[uid] = until
+            counted_until[uid] = stop.at
         yield DatedStop(stop.at, stop.cause, own + sum(by_claim.values()))
 
 

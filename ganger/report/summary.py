@@ -106,7 +106,7 @@ def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str
     hours = f"at least {format_hours(lost)}" if is_lower_bound else format_hours(lost)
     parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)
     by_cause = f" ({'; '.join(parts)})" if len(causes) > 1 else ""
-    yield f"Without checkpoints, that lost the work of {hours} GPU-hours{by_cause}."
+    yield f"The stopped Pods lost the work of {hours} GPU-hours since they began{by_cause}, checkpoints aside."
 
 
 def _describe_wasted_gpu_hours(report: Report) -> str:

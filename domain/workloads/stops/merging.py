@@ -421,7 +421,9 @@ def _leading_sign(group: Sequence[_Incident]) -> StopSign:
 def _ended_after(group: Sequence[_Incident], index: _LifeIndex, next_at: int) -> list[PodLife]:
     """Return the Pods that ended in a stop or soon after it, as when the job's controller deleted them."""
     at = group[0].at
-    following = index.ended_between(min(at, group[0].sign.at), min(group[-1].at + _SAME_STOP_US, next_at))
+    # A controller reacts when the Pod of a lost node ends, which is long after the loss.
+    last = max(each.at if each.life is None or each.is_in_place else _end_of(each.life) for each in group)
+    following = index.ended_between(min(at, group[0].sign.at), min(last + _SAME_STOP_US, next_at))
     return [life for life in following if not life.has_succeeded and (life.bound or 0) <= at]
 
 
