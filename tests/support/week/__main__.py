@@ -1,6 +1,7 @@
 """Judge simulated weeks: PYTHONPATH=tests python -m support.week --seeds 0-20"""
 
 import argparse
+import gc
 import sys
 from collections import defaultdict
 from pathlib import Path
@@ -25,6 +26,8 @@ def main():
     parser.add_argument("--keep", type=Path, metavar="DIR", help="keep the stores, as DIR/SEED/MOMENT.db")
     parser.add_argument("--all-jobs", action="store_true", help="also ask costly questions about each job")
     options = parser.parse_args()
+    gc.freeze()
+    gc.set_threshold(50_000)  # as the command and the server do
     seeds_by_kind = defaultdict(list)
     for seed in options.seeds:
         with TemporaryDirectory() as folder:

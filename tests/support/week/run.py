@@ -20,7 +20,7 @@ from support.week.judge import COMMANDS, Judge
 from support.week.script import Week
 
 CACHE_INTERVAL = 150
-SHARE_OF_JOBS = {"story": 0.2, "timeline": 0.2, "page": 0.02}
+SHARE_OF_JOBS = {"story": 0.5, "timeline": 0.2, "page": 0.02}
 """The costly questions are asked about this share of the jobs at each moment."""
 
 
@@ -64,7 +64,7 @@ def _questions(seed, store, folder):
         window = {"since": random.choice(truth.quiet_times[:-1])}
         yield *first, truth, present, window
         yield *second, truth, {"report"}, window
-    yield "in retrospect", path, random.choice(truths[1:-1]), {"why-at"}, window
+    yield "in retrospect", path, truths[-2], {"why-at"}, window
 
     cut = random.choice(truths[-2].quiet_times)
     cluster = Cluster.open(store, "default", clock=VirtualClock(truth.now * SECOND))

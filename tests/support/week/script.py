@@ -16,7 +16,6 @@ from support.week.scheduling import QUOTA_PODS, free_places, settle
 from support.week.truth import NEVER, Span, Truth
 
 STEPS = 48
-RANDOM_MOMENTS = 2
 QUIET_S = 900
 MAX_ACTIVE_JOBS = 6
 NAMES = {
@@ -46,7 +45,7 @@ class Week:
         create_queue(self.cluster, QUOTA_PODS * NODE_GPUS)
 
     def play(self):
-        """Yield the truth at some moments, and at the end. The store then has the log up to that moment."""
+        """Yield the truth on the first day, at a random moment, and at the end. The log then ends there."""
         yield from self._outgrow_cluster()
         weights = {
             self._submit_next: 10,
@@ -62,7 +61,7 @@ class Week:
             self._scale: 2,
             self._record_late: 0.5,
         }
-        moments = self.random.sample(range(STEPS // 5, STEPS - 1), k=RANDOM_MOMENTS)
+        moment = self.random.randrange(STEPS // 4, STEPS - 1)
         gap_step = self.random.randrange(STEPS // 2, STEPS)
         for number in range(STEPS):
             self.cluster.wait(self.random.randrange(6 * 3600))
@@ -72,7 +71,7 @@ class Week:
                 (step,) = self.random.choices(list(weights), list(weights.values()))
                 is_done = step()
             self._settle()
-            if number in moments:
+            if number == moment:
                 yield self._truth_now()
         yield self._truth_now()
 
