@@ -34,7 +34,6 @@ class WeekJob(played.PlayedJob):
         now = cluster.now
         self.truth = TrueJob(self.manifest["kind"], "team", name, now, size, gpus, {now: self.needs})
         self.truth.stops = self.diary
-        self.truth.has_queue = self.is_held
         self.truth.admitted = NEVER if self.is_held else now
 
     @property

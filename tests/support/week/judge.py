@@ -4,7 +4,7 @@ Each check yields facts: what is compared, the truth, and the answer. Times must
 unless the job has a `lag`.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -16,7 +16,6 @@ from support.week.truth import NEVER, Span, total_length
 HOUR = 3600
 ROUNDING_S = 0.5
 PREEMPTIONS = ("preemptedByScheduler", "preemptedByQueue")
-UNAFFECTED = {"placed": 0, "entities": ()}
 CAUSES_OF_HIDDEN_STOPS = {"evicted", "containerFailed", "restartedByOperator"}
 """An eviction in a gap can leave only its consequences."""
 
@@ -150,7 +149,7 @@ def check_story(judge, job):
     if job.has_hidden_stop:
         return
     yield "runs", len(job.runs()), read_number_of_runs(summary)
-    waits = [job.first_wait(), *job.waits_after_stops()]
+    waits = job.waits()
     for fact, pattern, spans in (
         ("seconds waited", "waited", waits),
         ("seconds run", r"(?:ran|has run|times,|twice,) for", job.runs()),
@@ -189,9 +188,13 @@ def check_timeline(judge, job):
 
 def _scheduled_subject(job):
     """Return the job's gang, or else its Pod that has waited longest."""
-    if job.kind.endswith("PodGroup") or not job.pods:
+    if job.kind.endswith("PodGroup"):
         return job.subject
     pod = max(job.pods, key=lambda each: min(each.bound, each.down) - each.created)
+    return _entity_of(job, pod)
+
+
+def _entity_of(job, pod):
     return f"PodGroup/{job.namespace}/{pod.group}" if pod.group else f"Pod/{job.namespace}/{pod.name}"
 
 
@@ -344,28 +347,30 @@ def _run_time(job, member):
 def check_whatif(judge):
     """With many more nodes, exactly the pending Pods get nodes."""
     answer = judge.answers.whatif({"addNodes": [{"count": 24, "like": judge.truth.spare_node}], "for": "1m"})
-    affected = {each["job"]: each for each in answer["jobs"]}
     outcomes = {each["entity"]: each for each in answer["differences"]}
-    for job in judge.truth.newest_jobs():
-        pods = [each for each in job.pods if each.released == NEVER]
-        difference = affected.get(job.subject) or affected.get(_scheduled_subject(job), UNAFFECTED)
-        yield job, "Pods that get nodes", sum(each.bound == NEVER for each in pods), difference["placed"]
-        for entity in difference["entities"]:
-            name = entity.rpartition("/")[2]
-            own = [each for each in pods if name in (each.name, each.group)] or pods
-            yield from ((job, *fact) for fact in _check_outcome(job, own, outcomes[entity]))
+    for job in judge.jobs:
+        entities = defaultdict(list)
+        for pod in job.pods:
+            if pod.released == NEVER:
+                entities[_entity_of(job, pod)].append(pod)
+        for entity, pods in entities.items():
+            yield from ((job, *fact) for fact in _check_outcome(job, pods, outcomes.get(entity)))
 
 
 def _check_outcome(job, pods, outcome):
     pending = [each for each in pods if each.bound == NEVER]
-    without = outcome["without"] or Counter()
+    yield "is affected", bool(pending), bool(outcome)
+    if not (pending and outcome):
+        return
+    without = outcome["without"]
     yield (
         "Pods, and those on nodes",
         (len(pods), len(pods) - len(pending)),
         (without["pods"], without["bound"]),
     )
     changed = outcome["with"]
-    if pending and changed["started"]:
+    yield "Pods on nodes with the change", len(pods), changed["bound"]
+    if changed["started"]:
         since = time_of(changed["started"]) - changed["waitedUs"] / SECOND
         yield "waits since", near(min(each.created for each in pending), job.lag), since
 

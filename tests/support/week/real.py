@@ -16,7 +16,12 @@ from support.stopped_jobs.cluster import name_of
 from support.week.truth import NEVER, TrueJob, TruePod, TrueStop, Truth
 
 POOLS = {"n1": "main", "n2": "main", "n3": "other"}
-URGENT = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "urgent"}, "value": 100}
+URGENT = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "urgent"},
+    "value": 100,
+}
 STEP_S = 1
 """The pause after a step. Kubernetes writes whole seconds, and these must keep the order of the steps."""
 
@@ -58,6 +63,7 @@ class RealWeek:
         with self._step(running=2):
             self._finish_member(train)
             self.real.patch("Job", side.name, {"spec": {"suspend": False}})
+            side.resumptions.append(self.truth.now)
         with self._step(running=1):
             self._finish_member(train)
         with self._step(running=1):
@@ -81,10 +87,14 @@ class RealWeek:
         def is_settled(pods):
             self._note_pods(pods)
             active = [each for each in pods.values() if not has_ended(each)]
-            if len(active) != running + waiting or any(self._pods[name_of(each)].down < NEVER for each in active):
+            if len(active) != running + waiting or any(
+                self._pods[name_of(each)].down < NEVER for each in active
+            ):
                 return False
             started = sum(each["status"]["phase"] == "Running" for each in active)
-            return (started, sum(map(is_unschedulable, active))) == (running, waiting) and self._is_logged(pods)
+            return (started, sum(map(is_unschedulable, active))) == (running, waiting) and self._is_logged(
+                pods
+            )
 
         self.truth.now = time.time()
         yield
@@ -157,7 +167,10 @@ class RealWeek:
         if sum(each.has_succeeded for each in job.pods) == job.size:
             job.has_succeeded = True
             job.ended = self.truth.now
-            wait_until(lambda: "completionTime" in self.real.objects("Job")[job.name]["status"], "the Job is complete")
+            wait_until(
+                lambda: "completionTime" in self.real.objects("Job")[job.name]["status"],
+                "the Job is complete",
+            )
 
     def _delete(self, job):
         """Delete a Job, and then its Pods, as the garbage collector would."""

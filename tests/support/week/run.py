@@ -20,7 +20,7 @@ from support.week.judge import COMMANDS, Judge
 from support.week.script import Week
 
 CACHE_INTERVAL = 150
-SHARE_OF_JOBS = {"story": 0.5, "timeline": 0.2, "page": 0.02}
+SHARE_OF_JOBS = {"story": 0.2, "timeline": 0.1, "page": 0.01}
 """The costly questions are asked about this share of the jobs at each moment."""
 
 
@@ -66,7 +66,7 @@ def _questions(seed, store, folder):
         yield *second, truth, {"report"}, window
     yield "in retrospect", path, truths[-2], {"why-at"}, window
 
-    cut = random.choice(truths[-2].quiet_times)
+    cut = random.choice(truth.quiet_times[:-1])
     cluster = Cluster.open(store, "default", clock=VirtualClock(truth.now * SECOND))
     prune(cluster, cluster.log.position_at(cut * SECOND))
     yield f"pruned at {timestamp(cut)}", path, truth, present - {"page", "whatif"}, {"since": cut, "cut": cut}

@@ -153,6 +153,7 @@ class Week:
         job = self._choose(each for each in jobs if not isinstance(each, kinds.QueuedJob | kinds.JobSet))
         if job and job.is_held:
             job.resume()
+            job.truth.resumptions.append(self.cluster.now)
         elif job and job.truth.started < NEVER:
             job.suspend()
         else:

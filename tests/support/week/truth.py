@@ -64,10 +64,10 @@ class TrueJob:
     ended: float = NEVER
     deleted: float = NEVER
     has_succeeded: bool = False
-    has_queue: bool = False
     pods: list[TruePod] = field(default_factory=list)
     stops: list[TrueStop] = field(default_factory=list)
     suspensions: list[float] = field(default_factory=list)
+    resumptions: list[float] = field(default_factory=list)
     rejections: set[float] | None = field(default_factory=set)
     """When a scheduler refused its Pods. None if the week does not play the scheduler."""
     is_too_large: bool = False
@@ -96,7 +96,11 @@ class TrueJob:
 
     def runs(self):
         """Return the runs. One ends with the job, a suspension, or a stop that leaves too few Pods."""
-        ends = [self.ended, *self.suspensions, *filter(None, map(self._fall_after, self.stops))]
+        ends = [
+            self.ended,
+            *self.suspensions,
+            *(each.at for each in self.stops if self._leaves_too_few(each)),
+        ]
         runs = []
         since = self.started
         while since < self.ended:
@@ -108,14 +112,21 @@ class TrueJob:
     def first_wait(self):
         return Span(self.created, min(self.started, self.ended))
 
+    def waits(self):
+        """Return the first wait, and those after a stop or a resumption."""
+        stopped = [each.since for each in self.waits_after_stops()]
+        return [self.first_wait(), *self._waits_from(stopped + self.resumptions)]
+
     def waits_after_stops(self):
+        survived = [each for each in self.stops if not each.is_fatal and each.at > self.started]
+        return self._waits_from(each.at for each in survived if self._leaves_too_few(each))
+
+    def _waits_from(self, beginnings):
         ends = [self.ended, *self.suspensions, *(each.since for each in self.runs())]
-        survived = [each for each in self.stops if not each.is_fatal]
-        falls = [each for each in map(self._fall_after, survived) if each and each > self.started]
         waits = {}
-        for fall in falls:
-            until = min(each for each in ends if each >= fall)
-            waits.setdefault(until, Span(fall, until))
+        for since in sorted(beginnings):
+            until = min(each for each in ends if each >= since)
+            waits.setdefault(until, Span(since, until))
         return list(waits.values())
 
     def gpu_seconds(self, window):
@@ -130,9 +141,8 @@ class TrueJob:
             seconds += stop.at - max([pod.bound, *earlier])
         return self.pod_gpus * seconds
 
-    def _fall_after(self, stop):
-        """Return the time of a stop if the job then lacked Pods, else None."""
-        return None if self.has_enough("running", stop.at) else stop.at
+    def _leaves_too_few(self, stop):
+        return not self.has_enough("running", stop.at)
 
     def _first_time_with_enough(self, stage, since):
         times = [getattr(each, stage) for each in self.pods]
