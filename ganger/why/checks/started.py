@@ -4,6 +4,7 @@ A job has started if the Pods that it needs run their main containers, or have s
 a Pod that is bound, and of which no fault is known, is only under way.
 """
 
+import enum
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
@@ -21,6 +22,7 @@ from ganger.domain.workloads.reporters.kubelet import ContainerReport, container
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.case.failed_pods import has_failed_without_survivors
+from ganger.why.checks.common.job_parts import parsed_top_level_job
 from ganger.why.checks.common.node_health import is_node_lost
 
 _PER_POD_STAGES: Final = (Stage.CREATION, Stage.SCHEDULING)
@@ -29,40 +31,105 @@ _NOT_BEGUN: Final = (OperatorProgress.WAITS, OperatorProgress.WAITS_FOR_READY)
 _CANNOT_TELL: Final = (Code.QUEUE_SENT_ELSEWHERE, Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_NO_PODS)
 
 
+class _Start(enum.Enum):
+    """The verdict of a rule. A rule that leaves the question to the next rule returns None instead."""
+
+    YES = True
+    NO = False
+    UNKNOWN = None
+
+
 def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
-    """Whether enough Pods run, and no stage blocks the job; None if ganger cannot tell."""
-    job = case.job
-    facts = job.parts[0].facts if job.parts else None
+    """Whether enough Pods run, and no stage blocks the job; None if ganger cannot tell.
+
+    The first rule that has a verdict decides.
+    """
+    rules = (
+        _judge_by_end,
+        _judge_by_unseen_pods,
+        _judge_by_blocked_stage,
+        _judge_by_operator_status,
+        _judge_by_pods,
+    )
+    for rule in rules:
+        if (verdict := rule(case, findings)) is not None:
+            return verdict.value
+    return _judge_without_enough_pods(case, findings).value
+
+
+def _judge_by_end(case: Case, findings: Sequence[Finding]) -> _Start | None:
+    """Count a job or a Workload that has ended as started if it has succeeded."""
+    facts = parsed_top_level_job(case)
     if facts is not None and facts.has_ended:
-        return facts.succeeded is not None
-    if ended := next((each for each in findings if each.code == Code.QUEUE_FINISHED), None):
-        return not ended.is_blocking
+        return _Start(facts.succeeded is not None)
+    for finding in findings:
+        if finding.code == Code.QUEUE_FINISHED:
+            return _Start(not finding.is_blocking)
+    return None
+
+
+def _judge_by_unseen_pods(case: Case, findings: Sequence[Finding]) -> _Start | None:
+    """Judge a job whose Pods are in another cluster, were not read, or cannot be counted."""
     if runs_under_other_controller(case):
-        return True
-    if job.pending and any(each.code == Code.CONTROLLER_PODS_NOT_READ for each in findings):
-        return False
-    if any(each.code in _CANNOT_TELL for each in findings) or any(one.violates_job_kind for one in job.parts):
+        return _Start.YES
+    if _has_code(findings, Code.CONTROLLER_PODS_NOT_READ) and case.job.pending:
+        return _Start.NO
+    if _has_code(findings, *_CANNOT_TELL) or any(part.violates_job_kind for part in case.job.parts):
+        return _Start.UNKNOWN
+    return None
+
+
+def _judge_by_blocked_stage(case: Case, findings: Sequence[Finding]) -> _Start | None:
+    """Judge a job that is blocked as a whole, or whose schedule may block it."""
+    blocked = _blocked_stages(findings)
+    if not blocked.issubset(_PER_POD_STAGES):
+        return _Start.NO
+    if not blocked and _has_code(findings, Code.CONTROLLER_SCHEDULE_UNKNOWN):
+        return _Start.UNKNOWN
+    return None
+
+
+def _judge_by_operator_status(case: Case, findings: Sequence[Finding]) -> _Start | None:
+    """Follow the job's status, except on a copy of the cluster, where no operator writes it."""
+    facts = parsed_top_level_job(case)
+    if facts is None or case.forked_at is not None:
         return None
-    blocking = {finding.stage for finding in findings if finding.is_blocking}
-    if not blocking.issubset(_PER_POD_STAGES):
-        return False
-    if not blocking and any(each.code == Code.CONTROLLER_SCHEDULE_UNKNOWN for each in findings):
-        return None
-    if facts is not None and case.forked_at is None:
-        if facts.reports_progress(*_NOT_BEGUN):
-            return False
-        if facts.reports_progress(OperatorProgress.RUNS) and not facts.roles:
-            return True  # on the Pods of another job
-    if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
-        return Stage.CREATION not in blocking
-    if blocking and not (job.needed or _is_sized_by_gang_minimum(case)):
-        return False
-    if case.cached(enough_pods_run):
-        return True
+    if facts.reports_progress(*_NOT_BEGUN):
+        return _Start.NO
+    if facts.reports_progress(OperatorProgress.RUNS) and not facts.roles:
+        return _Start.YES  # on the Pods of another job
+    return None
+
+
+def _judge_by_pods(case: Case, findings: Sequence[Finding]) -> _Start | None:
+    """Judge by the Pods that run or have succeeded. Only a job with a known minimum can spare a Pod."""
+    job = case.job
+    blocked = _blocked_stages(findings)
+    have_all_succeeded = bool(job.pods) and all(pod.phase == "Succeeded" for pod in job.pods)
+    if have_all_succeeded and not job.missing:
+        return _Start(Stage.CREATION not in blocked)
+    if blocked and not (job.needed or _is_sized_by_gang_minimum(case)):
+        return _Start.NO
+    return _Start.YES if case.cached(enough_pods_run) else None
+
+
+def _judge_without_enough_pods(case: Case, findings: Sequence[Finding]) -> _Start:
+    """Count the job as not started, unless a finding doubts that, or nothing shows that it needs Pods."""
     if any(each.doubts_start for each in findings):
-        return None
-    is_known = job.needed is not None or job.pods or job.groups
-    return False if is_known or any(each.status is Effect.WOULD_BLOCK for each in findings) else None
+        return _Start.UNKNOWN
+    job = case.job
+    needs_pods = job.needed is not None or job.pods or job.groups
+    if needs_pods or any(each.status is Effect.WOULD_BLOCK for each in findings):
+        return _Start.NO
+    return _Start.UNKNOWN
+
+
+def _has_code(findings: Sequence[Finding], *codes: str) -> bool:
+    return any(each.code in codes for each in findings)
+
+
+def _blocked_stages(findings: Sequence[Finding]) -> set[Stage]:
+    return {each.stage for each in findings if each.is_blocking}
 
 
 def is_failed_group(case: Case) -> bool:
