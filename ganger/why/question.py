@@ -176,11 +176,20 @@ def job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     if deleted is None or began is None or began.position <= cluster.log.position_before_start():
         return now
     before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
+    before = _without_own_reservations(before)
     now = replace(now, findings=(*(each for each in before.findings if each.is_blocking), deleted))
     if case.record is not None:
         return now
     status = replace(now.status, verdict=VerdictKind.DELETED, since=rfc3339_micro(began.at))
     return replace(now, status=status, before=before)
+
+
+def _without_own_reservations(before: Conclusions) -> Conclusions:
+    """Drop what was reserved for a deleted object, or would have been. That has ended with the object."""
+    from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
+
+    findings = tuple(each for each in before.findings if each.code not in OwnReservationCheck.codes)
+    return replace(before, findings=findings)
 
 
 def _object_conclusions(
@@ -201,7 +210,8 @@ def _deleted_object_conclusions(past: PastCluster, kind: Kind, key: str, level: 
     analysis, last = past.analyze_absent_object(kind, key)
     if last is None:
         return Conclusions.from_analysis(analysis)
-    before, note = _last_wait_conclusions(last, kind, key, level), phrase(analysis.note)
+    before = _without_own_reservations(_last_wait_conclusions(last, kind, key, level))
+    note = phrase(analysis.note)
     if kind is not POD and any(each.stage in _STAGES_ON_NODE for each in before.findings):
         before = _with_startup_until_deletion(before, past, kind, key, level)
     if (evicted := before.analysis.evicted) is not None:

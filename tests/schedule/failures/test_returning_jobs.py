@@ -57,6 +57,17 @@ def test_crashed_gang_keeps_its_nodes_and_restarts_after_job_backoff(cluster):
     assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
 
 
+def test_no_nodes_are_said_to_be_kept_for_a_deleted_job(cluster):
+    crash(cluster, cluster.train)
+    assert "scheduling.roomKept" in [each.code for each in findings(cluster, cluster.train)]
+    cluster.jobs.delete(cluster.train)
+    cluster.run(SECOND)
+    told = why_job(cluster.world.cluster, Ref.parse("Job/red/train"), now=cluster.objects.now)
+    codes = [each.code for each in told.findings]
+    assert "controller.deleted" in codes
+    assert "scheduling.roomKept" not in codes
+
+
 def test_kept_nodes_are_freed_two_minutes_after_backoff_without_new_pods(cluster):
     cluster.train.failures = 10  # so the Job controller waits for longer than its Pods and its status tell
     cluster.jobs.fail(cluster.jobs.working(cluster.train))

@@ -242,3 +242,16 @@ def test_reservation_findings_name_the_owning_jobs_under_ganger_schedule(sqlite_
         "the reservation began at 2026-01-01T00:00:00Z"
     )
     assert "b is reserved for Job big, which has waited" in told("small")["heldForAnother"]
+
+
+def test_nothing_is_reserved_for_a_deleted_gang(ask):
+    cluster = holding()
+    assert "holdsNodes" in texts(ask(cluster, "PodGroup/big"))
+    for key in [key for key in cluster.state.pods if "big" in key]:
+        cluster.delete("Pod", key)
+    cluster.delete("PodGroup", "default/big")
+    cluster.run(1)
+    for subject in ("PodGroup/big", "Pod/big-0"):
+        told = ask(cluster, subject)
+        assert told.verdict == "Deleted"
+        assert "reserved" not in render_why(told, level=1).plain
