@@ -59,6 +59,8 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
     if any(each.code == Code.CONTROLLER_PODS_FAILED for each in findings):
         return StopConclusions(known)  # a queue evicts such a job again and again, whatever its timeout
     cures = [cure_for(case, stop) for stop in _last_stops_of_repeated_causes(known) if stop.cause not in told]
+    advised = {remedy.phrase for each in findings for remedy in each.remedies}
+    cures = [cure for cure in cures if cure.phrase not in advised]
     if suspect := find_suspect_node(known.stops):
         cures.insert(0, suspect_node_cure(suspect))
     concluded = StopConclusions(

@@ -11,6 +11,7 @@ from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.why.case.case import Case
+from ganger.why.checks.common.first_failure import first_failure, is_member_still_down
 from ganger.why.checks.common.program_logs import read_stage_logs_remedy, time_without_progress_us
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.why.checks.reported_cause import with_reported_cause
@@ -25,13 +26,28 @@ _AWAIT_PROGRAM: Final = (
     Code.SCHEDULING_FITS,
 )
 """At these findings the job waits only for a program, which needs seconds if it is well."""
+_AWAIT_NEXT_TRY: Final = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_RESTARTS, Code.CONTROLLER_WAITS)
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """Add untested advice to the findings; the first blocking cause gets some if no remedy suffices."""
     if not (case.level and findings) or has_started(case, findings):
         return list(findings)
+    findings = _with_cure_of_first_failure(case, findings)
     return without_forbidden_commands(case.state, _with_advice_for_first_cause(case, findings))
+
+
+def _with_cure_of_first_failure(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Put the cure of a failed member first, if the job only waits for its next try."""
+    main, *others = findings
+    if main.status is not Effect.WAITS or main.code not in _AWAIT_NEXT_TRY:
+        return findings
+    stop = case.cached(first_failure)
+    if stop is None or not is_member_still_down(case, stop):
+        return findings
+    from ganger.why.checks.common.stop_cures import cure_for
+
+    return [replace(main, remedies=(cure_for(case, stop), *main.remedies)), *others]
 
 
 def _with_advice_for_first_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:

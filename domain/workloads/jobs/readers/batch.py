@@ -175,6 +175,8 @@ class BatchJobReader(JobReader):
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
         number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
+        if failed := status.first_true_condition(self.controller, *_FAILED):
+            number = parallel_pod_count(spec)  # as for a new submission
         suspended = spec.path_if_true("suspend")
         manager, ready = spec.non_default_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
@@ -188,7 +190,7 @@ class BatchJobReader(JobReader):
             minimum=_explicit_min_count(spec) if uses_spec_scheduling(manifest) else None,
             suspended=suspended,
             succeeded=status.first_true_condition(self.controller, *_SUCCEEDED),
-            failed=status.first_true_condition(self.controller, *_FAILED),
+            failed=failed,
             zero=spec.path_if_zero("parallelism"),
             deadline=None
             if suspended

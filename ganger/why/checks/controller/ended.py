@@ -3,15 +3,18 @@
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.describing.stop_words import describe_stop
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on_object
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.findings.stops import OWN_FAILURES, Stop, StopCause, StopDetail
+from ganger.domain.findings.stops import FAILURES, OWN_FAILURES, Stop, StopCause, StopDetail
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
@@ -20,8 +23,15 @@ from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.history.history import newest_event_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.first_failure import (
+    first_failure,
+    is_member_still_down,
+    logs_of_first_failure,
+    name_first_pod,
+)
 from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.node_health import stuck_pod_remedies
+from ganger.why.checks.common.stop_cures import cure_for
 from ganger.why.checks.controller.volcano_policies import with_volcano_policy
 from ganger.why.trial.setbacks import is_termination_overdue
 
@@ -136,47 +146,81 @@ def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
 
 
 def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
-    stop = stop_that_failed_job(case)
+    """Return the finding of a failed job or part, led by the stop or the Pod that made it fail."""
     is_top = part is case.job.parts[0]
-    failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
-    last = max(failed, key=lambda pod: (pod.created_us, pod.key), default=None)
-    clauses: list[Phrase] = [(part.ref, f" has failed{_at_time_suffix(quote)}, and creates no more Pods")]
-    if quote.reason == "BackoffLimitExceeded":
-        clauses.append(("its Pods have failed more often than its backoffLimit allows",))
-    if quote.reason == "ValidationFailed":
-        clauses.append((f"{quote.by} refuses its spec as invalid",))
-    if unplaced := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
-        clauses.insert(0, (*join_first_few(unplaced), " never got a node"))
-    if last is not None:
-        clauses.append((f"{count_noun(len(failed), 'Pod')} failed; the newest is {last.name}",))
-    elif stop is None and not unplaced and (gone := _last_warning_of_deleted_pod(case)):
-        pod, warning = gone
-        quotes_warning = quote.reason == "BackoffLimitExceeded" or not quote.message
-        quote = warning if quotes_warning else quote
-        clauses.append((pod, f" is deleted, and its last warning was {warning.reason}"))
-    logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
-    first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
-    phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
-    remedy = Remedy(kind=Fix.RESUBMIT, phrase=phrase, commands=() if unplaced else logs)
-    if stop is not None:
-        counted = ", and each evicted Pod counts as failed" if _counts_evictions(part) else ""
-        clauses.insert(0, ("it ", *describe_stop(stop), counted))
-        remedy = _resubmission_after(case, part, stop)
-        if stop.cause in _CURED_IN_TEMPLATE:
-            quote = stop.said or quote
-    return Finding(
+    finding = Finding(
         code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
-        clauses=tuple(clauses),
+        clauses=tuple(_failure_clauses(case, part, quote)),
         said=quote,
-        remedies=(remedy,),
+        remedies=(_resubmission(case),),
         results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
+    stop = stop_that_failed_job(case)
+    if stop is None:
+        return _with_warning_of_deleted_pod(case, finding, quote)
+    finding = replace(finding, remedies=(_resubmission_after(case, part, stop),))
+    if stop.cause in FAILURES:
+        return replace(finding, summary=(*finding.summary, ", since it ", *describe_stop(stop)))
+    if stop.cause in _CURED_IN_TEMPLATE:
+        finding = replace(finding, said=stop.said or quote)
+    counted = ", and each evicted Pod counts as failed" if _counts_evictions(part) else ""
+    return replace(finding, clauses=(("it ", *describe_stop(stop), counted), *finding.clauses))
+
+
+def _failure_clauses(case: Case, part: JobPart, quote: Quoted) -> Iterator[Phrase]:
+    if unplaced := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
+        yield *join_first_few(unplaced), " never got a node"
+    yield part.ref, f" has failed{_at_time_suffix(quote)}, and creates no more Pods"
+    if quote.reason == "BackoffLimitExceeded":
+        yield ("its Pods have failed more often than its backoffLimit allows",)
+    elif child := next(filter(_has_exceeded_backoff_limit, case.job.parts), None):
+        yield "the Pods of ", child.ref, " have failed more often than its backoffLimit allows"
+    if quote.reason == "ValidationFailed":
+        yield (f"{quote.by} refuses its spec as invalid",)
+    if failed := _failed_pods(case):
+        which: Phrase = (f"the newest is {failed[-1].name}",)
+        if len(failed) > 1 and (stop := case.cached(first_failure)):
+            which = ("its last run ended with the failure of ", *name_first_pod(case, stop))
+        yield f"{count_noun(len(failed), 'Pod')} failed; ", *which
+
+
+def _has_exceeded_backoff_limit(part: JobPart) -> bool:
+    return bool(part.facts and part.facts.failed and part.facts.failed.reason == "BackoffLimitExceeded")
+
+
+def _failed_pods(case: Case) -> list[Pod]:
+    """Return the job's failed Pods, the newest last."""
+    failed = (pod for pod in case.job.pods if pod.phase == "Failed")
+    return sorted(failed, key=lambda pod: (pod.created_us, pod.key))
+
+
+def _resubmission(case: Case) -> Remedy:
+    again = ("submit ", case.job.parts[0].ref, " again")
+    if case.job.pending:
+        return Remedy(kind=Fix.RESUBMIT, phrase=("make room for all its Pods, and then ", *again))
+    remedy = Remedy(kind=Fix.RESUBMIT, phrase=("remove the cause of the failure, and ", *again))
+    if failed := _failed_pods(case):
+        return replace(remedy, commands=logs_of_first_failure(case, otherwise=failed[-1]))
+    return remedy
+
+
+def _with_warning_of_deleted_pod(case: Case, finding: Finding, quote: Quoted) -> Finding:
+    """Add the last warning of a deleted Pod, unless an existing Pod shows why the job has failed."""
+    if case.job.pending or _failed_pods(case) or not (gone := _last_warning_of_deleted_pod(case)):
+        return finding
+    pod, warning = gone
+    quotes_warning = quote.reason == "BackoffLimitExceeded" or not quote.message
+    clause = (pod, f" is deleted, and its last warning was {warning.reason}")
+    return replace(finding, clauses=(*finding.clauses, clause), said=warning if quotes_warning else quote)
 
 
 def stop_that_failed_job(case: Case) -> Stop | None:
-    """Return the last stop from outside, such as an eviction, if the job has failed soon after it."""
+    """Return the stop that made the job fail, unless a finding of the startup stage describes it.
+
+    A stop from outside, such as an eviction, comes before the failure of a container.
+    """
     part = next((each for each in case.job.parts if each.facts and each.facts.failed), None)
     if part is None or part.facts is None or (failure := part.facts.failed) is None:
         return None
@@ -189,7 +233,28 @@ def stop_that_failed_job(case: Case) -> Stop | None:
     if failure.reason == "BackoffLimitExceeded":  # only the last Pod has exceeded the limit
         recent = recent[-1:] if _counts_evictions(part) else []
     last = next((stop for stop in reversed(recent) if stop.cause not in OWN_FAILURES), None)
-    return None if last is None or _is_reported_at_startup(case, last) else last
+    if last is None:
+        return _fatal_container_failure(case, failure)
+    return None if _is_reported_at_startup(case, last) else last
+
+
+def _fatal_container_failure(case: Case, failure: Quoted) -> Stop | None:
+    stop = failure_after_start(case)
+    if stop is None or case.job.pending:
+        return None
+    delay = failure.since - stop.at
+    is_related = delay <= _FAILS_AFTER_STOP_US or is_member_still_down(case, stop)
+    return stop if delay >= -SECOND and is_related else None
+
+
+def failure_after_start(case: Case) -> Stop | None:
+    """Return the job's first failure, unless a finding of the startup stage describes it."""
+    from ganger.why.checks.startup.crash import CrashAtStartCheck
+    from ganger.why.checks.startup.image_and_runtime import RuntimeFailureCheck
+
+    if CrashAtStartCheck().find_faults(case) or RuntimeFailureCheck().find_faults(case):
+        return None
+    return case.cached(first_failure)
 
 
 def _is_reported_at_startup(case: Case, stop: Stop) -> bool:
@@ -204,11 +269,10 @@ def _counts_evictions(part: JobPart) -> bool:
 
 def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
     again = ("submit ", case.job.parts[0].ref, " again")
-    can_be_ignored = stop.detail != StopDetail.REBOOT  # a reboot sets no DisruptionTarget
+    # Neither a failed container nor a reboot sets DisruptionTarget.
+    can_be_ignored = stop.cause not in FAILURES and stop.detail != StopDetail.REBOOT
     if _counts_evictions(part) and can_be_ignored and stop.cause not in _CURED_IN_TEMPLATE:
         return Remedy(kind=Fix.RESUBMIT, phrase=(*again, f", with {_IGNORE_DISRUPTIONS}"))
-    from ganger.why.checks.common.stop_cures import cure_for
-
     cure = cure_for(case, stop)
     return Remedy(kind=Fix.RESUBMIT, phrase=(*cure.phrase, "; then ", *again), commands=cure.commands)
 

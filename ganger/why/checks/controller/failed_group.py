@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.describing.stop_words import describe_stop
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import Fix
@@ -11,6 +11,9 @@ from ganger.why.case.case import Case
 from ganger.why.case.failed_pods import describe_failed_pods, has_pod_controller
 from ganger.why.checks.awaited.stalled_jobs import dead_workload_of, deletion_of_all, describe_dead_workload
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.first_failure import logs_of_first_failure
+from ganger.why.checks.common.stop_cures import cure_for
+from ganger.why.checks.controller.ended import failure_after_start
 from ganger.why.checks.started import is_failed_group
 
 
@@ -31,6 +34,10 @@ class GroupPodsFailedCheck(Check):
         if has_pod_controller(case, case.job):
             clauses = [("the controller of its Pods has not replaced them",)]
         remedies = [_new_pods_remedy(case)]
+        summary: Phrase = (describe_failed_pods(case.job),)
+        if stop := failure_after_start(case):
+            summary = (*summary, ", since it ", *describe_stop(stop))
+            remedies.insert(0, cure_for(case, stop))
         if (dead := dead_workload_of(case)) is not None:
             clauses.append(("Kueue keeps its quota, and waits for replacement Pods",))
             if deletion := deletion_of_all([describe_dead_workload(case, dead)]):
@@ -39,7 +46,7 @@ class GroupPodsFailedCheck(Check):
         yield Finding(
             code=Code.CONTROLLER_PODS_FAILED,
             status=Effect.BLOCKS,
-            summary=(describe_failed_pods(case.job),),
+            summary=summary,
             clauses=tuple(clauses),
             remedies=tuple(remedies),
             results_from=(Stage.STARTUP,),
@@ -49,9 +56,8 @@ class GroupPodsFailedCheck(Check):
 def _new_pods_remedy(case: Case) -> Remedy:
     failed = (pod for pod in case.job.pods if pod.phase == "Failed")
     pod = min(failed, key=lambda each: (each.deletion is not None, each.key))  # a deleted Pod was stopped
-    logs = kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace)
     return Remedy(
         kind=Fix.NEXT_STEP,
         phrase=("remove the cause of the failure, and create the failed Pods again",),
-        commands=() if case.state.observed is None else (logs,),
+        commands=() if case.state.observed is None else logs_of_first_failure(case, otherwise=pod),
     )

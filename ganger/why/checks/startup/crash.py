@@ -1,34 +1,55 @@
 """A container fails soon after its start, and has not shown since that it works."""
 
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, TypeAlias
 
-from ganger.domain.describing.stop_words import RESTARTED_BY_RULE
+from msgspec.structs import replace
+
+from ganger.domain.describing.stop_words import RESTARTED_BY_RULE, describe_stop
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Fix
-from ganger.domain.findings.stops import OWN_FAILURES
+from ganger.domain.findings.finding import Effect, Finding, Fix
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.stops import OWN_FAILURES, Stop
 from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
-from ganger.why.checks.common.stop_cures import restart_rule_cure
+from ganger.why.checks.common.first_failure import first_failure, is_member_still_down, name_first_pod
+from ganger.why.checks.common.pod_faults import (
+    PodFault,
+    describe_pod_count,
+    findings_from_pod_faults,
+    untested_remedy,
+)
+from ganger.why.checks.common.stop_cures import cure_for, restart_rule_cure
 from ganger.why.checks.started import is_sidecar_of
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _LONGEST_START_US: Final = 300 * SECOND
 _RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 
+_Crashes: TypeAlias = Sequence[tuple[Pod, PodFault]]
+
 
 class CrashAtStartCheck(StartupCheck):
     """A container has failed.
 
     - `startup.crashed`: Within ten minutes of its start, a container or sidecar exited or was stopped by a
-      probe. During the first restart or replacement, the status is `waits`.
+      probe. During the first restart or replacement, the status is `waits`. The Pod that failed first leads.
     - `startup.initFailed`: An init container failed.
     """
 
     codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
+
+    def run(self, case: Case) -> Iterable[Finding]:
+        crashes = self.find_faults(case)
+        has_peers = (case.job.wanted or len(case.job.pods)) > 1
+        if crashes and has_peers and (stop := case.cached(first_failure)):
+            return _findings_led_by(case, stop, crashes)
+        return findings_from_pod_faults(case, crashes)
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if stuck.status.get("reason") or stuck.pod.disruption is not None or _precedes_eviction(case, stuck):
@@ -86,6 +107,68 @@ def _restart_of_all_fault() -> PodFault:
     return PodFault(
         Code.STARTUP_CRASHED, "got restarted", clauses, (restart_rule_cure(),), status=Effect.WAITS
     )
+
+
+def _findings_led_by(case: Case, stop: Stop, crashes: _Crashes) -> Iterator[Finding]:
+    """Yield the finding of the stop's first Pod, which includes the peers that followed; then the others."""
+    first = next((fault for pod, fault in crashes if pod.uid == stop.pod_uid), None)
+    lacks_member = case.job.pods_need_each_other and is_member_still_down(case, stop)
+    stopped_pods = set(stop.pods)
+    alike: list[tuple[Pod, PodFault]] = []
+    followers: list[tuple[Pod, PodFault]] = []
+    others: list[tuple[Pod, PodFault]] = []
+    for pod, fault in sorted(crashes, key=lambda each: each[0].uid != stop.pod_uid):
+        if first is not None and fault.clauses == first.clauses:
+            alike.append((pod, fault))
+        elif (lacks_member or pod.name in stopped_pods) and _may_be_caused_by_peer(case, fault):
+            followers.append((pod, fault))
+        else:
+            others.append((pod, fault))
+    has_ended_peers = bool(alike) and not others and len(stopped_pods) > len(crashes)
+    if followers or (has_ended_peers and stop.detail == kubelet.OOM_KILLED):
+        yield _chain_of_failures_finding(case, stop, alike, followers)
+    else:
+        yield from findings_from_pod_faults(case, alike)
+    yield from findings_from_pod_faults(case, others)
+
+
+def _may_be_caused_by_peer(case: Case, fault: PodFault) -> bool:
+    """Return True for an exit that only the log explains, unless the job's Pods work alone."""
+    return case.job.pods_need_each_other is not False and fault.remedies[0].kind == Fix.READ_LOGS
+
+
+def _chain_of_failures_finding(case: Case, stop: Stop, alike: _Crashes, followers: _Crashes) -> Finding:
+    """Return one finding for the first failure and the exits after it.
+
+    `alike` is empty if the first Pod is deleted, or runs again. Then only the stop describes its failure.
+    """
+    finding = next(findings_from_pod_faults(case, alike), None) or Finding(
+        code=Code.STARTUP_CRASHED,
+        status=Effect.WAITS,
+        summary=(),
+        clauses=(("it ", *describe_stop(stop)),),
+        remedies=(cure_for(case, stop),),
+    )
+    happened = "ran out of memory" if stop.detail == kubelet.OOM_KILLED else "crashed"
+    count = len({pod.name for pod, _ in alike}.intersection(stop.pods)) or 1
+    peers = by_count(max(len(stop.pods) - count, len(followers)), "another Pod", "other Pods")
+    summary = f"{describe_pod_count(case, count)} {happened}, and then {peers} ended"
+    cause, *details = finding.clauses
+    is_blocked = any(fault.status is Effect.BLOCKS for _, fault in followers)
+    return replace(
+        finding,
+        status=Effect.BLOCKS if is_blocked else finding.status,
+        summary=(summary,),
+        clauses=((*cause, ", first in ", *name_first_pod(case, stop)), *details, *_later_exits(followers)),
+    )
+
+
+def _later_exits(followers: _Crashes) -> Iterator[Phrase]:
+    pods_by_exit: dict[Phrase, list[str]] = {}
+    for pod, fault in followers:
+        pods_by_exit.setdefault(fault.clauses[0], []).append(pod.name)
+    for words, names in pods_by_exit.items():
+        yield "then ", *words, f" in {first_few(names)}"
 
 
 def _precedes_eviction(case: Case, stuck: StuckPod) -> bool:

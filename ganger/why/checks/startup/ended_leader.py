@@ -16,6 +16,8 @@ from ganger.domain.workloads.jobs.reader import JobFacts, is_active
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.stalled_jobs import diagnose_ended_job_leftovers
 from ganger.why.checks.check import Check
+from ganger.why.checks.common.first_failure import first_failure
+from ganger.why.checks.common.stop_cures import cure_for
 from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 _LEADER_ROLES: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
@@ -63,9 +65,7 @@ class EndedLeaderCheck(Check):
             role, pod = leader
             ref = Ref.parse(pod.subject)
             clauses.append((ref, f" has {pod.phase.lower()}, so no worker can reach the {role}"))
-            phrase = ("read in the log of ", ref, " why it ended without its workers")
-            logs = kubectl("logs", pod.name, namespace=pod.namespace)
-            remedies.append(Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(logs,)))
+            remedies.append(_remedy_for_ended_leader(whole, pod))
         if (left := diagnose_ended_job_leftovers(whole)) is not None:
             clauses.append(left.clause)
             remedies += [structs.replace(left.deletion, edits=())] if left.deletion else []
@@ -79,6 +79,16 @@ class EndedLeaderCheck(Check):
             clauses=tuple(clauses),
             remedies=tuple(remedies),
         )
+
+
+def _remedy_for_ended_leader(case: Case, leader: Pod) -> Remedy:
+    """Advise the leader's log, unless the leader has only followed the failure of another member."""
+    stop = case.cached(first_failure) if leader.phase == "Failed" else None
+    if stop is not None and stop.pod != leader.name and leader.name in stop.pods:
+        return cure_for(case, stop)
+    phrase = ("read in the log of ", Ref.parse(leader.subject), " why it ended without its workers")
+    logs = kubectl("logs", leader.name, namespace=leader.namespace)
+    return Remedy(kind=Fix.READ_LOGS, phrase=phrase, commands=(logs,))
 
 
 def _find_ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:

@@ -62,12 +62,14 @@ class StartupCheck(Check):
     """The base class of checks that look for a fault in each bound Pod that does not run."""
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = (
+        return findings_from_pod_faults(case, self.find_faults(case))
+
+    def find_faults(self, case: Case) -> list[tuple[Pod, PodFault]]:
+        return [
             (each.pod, fault._replace(status=Effect.WAITS) if each.is_retried else fault)
             for each in case.cached(_stuck_pods)
             if (fault := self.find_fault(case, each)) is not None
-        )
-        return findings_from_pod_faults(case, faults)
+        ]
 
     @abstractmethod
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
