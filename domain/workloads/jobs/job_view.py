@@ -125,13 +125,15 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
         return view
     if top.facts.manager and not (pods or top.facts.has_ended):
         return view  # its Pods may be in another cluster
-    wanted = sum(map(is_active, pods)) + sum(role.number for role in lacking)
+    stray = {pod.key for pod in top.reader.stray_pods(top.ref.name, pods)} if top.reader else set()
+    in_roles = [pod for pod in pods if is_active(pod) and pod.key not in stray]
+    wanted = len(in_roles) + sum(role.number for role in lacking)
     if top.facts.failed is not None:
         wanted = sum(role.number for role in top.facts.roles)
     elif top.facts.succeeded is not None:
         wanted = 0
     view = view._replace(wanted=wanted, missing=tuple(lacking))
-    needed = top.facts.minimum or wanted - _spare_pod_count(state, view)
+    needed = top.facts.minimum or wanted - _spare_pod_count(state, view, in_roles)
     return view._replace(needed=min(wanted, needed))
 
 
@@ -222,12 +224,12 @@ def _read_job_part(state: State, node: JobNode) -> JobPart:
         return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
 
 
-def _spare_pod_count(state: State, view: JobView) -> int:
+def _spare_pod_count(state: State, view: JobView, active: Iterable[Pod]) -> int:
     """Return how many Pods the job wants beyond the minimums of its gangs.
 
     A group with a minimum of 1 is ignored: Volcano gives such a group to every Deployment and Job.
     """
-    sizes = Counter(pod.group for pod in view.pods if is_active(pod))
+    sizes = Counter(pod.group for pod in active)
     leaves = [leaf for root in view.groups for leaf in state.leaf_group_keys(root.kind, root.key)]
     if len(leaves) == 1:
         sizes[leaves[0]] += sum(role.number for role in view.missing)

@@ -379,6 +379,10 @@ class JobReader(ABC):
         """Return the job's current child objects, without leftovers of earlier runs or revisions."""
         return children
 
+    def stray_pods(self, name: str, pods: Sequence[Pod]) -> Sequence[Pod]:
+        """Return the Pods that the controller of the job `name` has created by mistake. They fill no role."""
+        return ()
+
     def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
         """Return the Pod roles that a queue reserves quota for, including Pods that are created later."""
         return facts.roles

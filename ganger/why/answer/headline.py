@@ -29,7 +29,12 @@ _SIDE_REMARKS: Final = re.compile(
 )
 
 _STANDING_VERB: Final = re.compile(r"^(?:waits its turn|waits|does not run)")
-_ENDED_PARTS: Final = (Code.CONTROLLER_CHILD_FAILED, Code.CONTROLLER_RESTARTS, Code.QUEUE_FINISHED)
+_ENDED_PARTS: Final = (
+    Code.CONTROLLER_CHILD_FAILED,
+    Code.CONTROLLER_JOB_LOST,
+    Code.CONTROLLER_RESTARTS,
+    Code.QUEUE_FINISHED,
+)
 """The findings about a job that may have run, although no stop is known."""
 
 _AFTER_START: Final = (Topic.NOTE, Topic.SUCCEEDED, Topic.FINISHED)

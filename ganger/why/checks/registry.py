@@ -12,6 +12,8 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "ended.JobDeletedCheck",
         "ended.JobEndedCheck",
         "failed_group.GroupPodsFailedCheck",
+        "lost_ray_job.LostRayJobCheck",
+        "stray_pods.StrayPodsCheck",
         "suspended.SuspendedCheck",
         "suspended.ScaledToZeroCheck",
         "cron_jobs.MissedRunsCheck",

@@ -43,7 +43,7 @@ def findings_of(case: Case) -> list[Finding]:
     for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in findings):
             findings += check.run(case)
-    relevant = _drop_scheduling_if_leader_ended(findings)
+    relevant = _drop_scheduling_if_futile(findings)
     if case.state.observed is not None:
         relevant = _with_autoscaler(case, relevant)
     findings = without_forbidden_commands(case.state, with_outdated_pods_remedy(case, relevant))
@@ -97,9 +97,10 @@ def _may_lack_objects(case: Case, findings: Sequence[Finding]) -> bool:
     return bool(scope.unreadable or (lacks_pods and (scope.pods_omitted_in or may_be_excerpt(case.state))))
 
 
-def _drop_scheduling_if_leader_ended(findings: Sequence[Finding]) -> Sequence[Finding]:
-    """Drop the scheduling findings of a worker whose leader has ended for good: it needs no node."""
-    if any((each.code, each.status) == (Code.STARTUP_LEADER_ENDED, Effect.BLOCKS) for each in findings):
+def _drop_scheduling_if_futile(findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Drop the scheduling findings of Pods that would do no work on a node, as after their leader's end."""
+    futile = (Code.STARTUP_LEADER_ENDED, Code.CONTROLLER_JOB_LOST, Code.CONTROLLER_STRAY_PODS)
+    if any(each.code in futile and each.status is Effect.BLOCKS for each in findings):
         return [each for each in findings if each.stage is not Stage.SCHEDULING]
     return findings
 

@@ -231,7 +231,7 @@ def _job_state_of_gang(
 def is_obviously_running(case: Case) -> bool:
     """Return True if all the job's Pods run or succeeded and none seems missing, without running checks."""
     job, state = case.job, case.state
-    if not job.pods or job.missing or may_miss_runs(case):
+    if not job.pods or job.missing or may_miss_runs(case) or _may_have_outdated_status(case):
         return False
     for pod in job.pods:
         if pod.phase != "Succeeded" and not (is_pod_running(case, pod) and pod.node in state.node_records):
@@ -245,6 +245,14 @@ def is_obviously_running(case: Case) -> bool:
     sizes = Counter(pod.group for pod in job.pods)
     leaves = (leaf for root in job.groups for leaf in state.leaf_group_keys(root.kind, root.key))
     return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
+
+
+def _may_have_outdated_status(case: Case) -> bool:
+    """Return True if the job reports that it runs, although a part of it has ended."""
+    top = parsed_top_level_job(case)
+    if top is None or not top.reports_progress(OperatorProgress.RUNS):
+        return False
+    return any(part.facts and part.facts.has_ended for part in case.job.parts)
 
 
 def job_pod_counts(case: Case) -> JobCounts:

@@ -1,5 +1,6 @@
 """LeaderWorkerSet. Source: leaderworkerset.x-k8s.io/v1."""
 
+import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -106,6 +107,16 @@ class LeaderWorkerSetReader(JobReader):
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
 
+    def stray_pods(self, name: str, pods: Sequence[Pod]) -> Sequence[Pod]:
+        """Return the workers with the index 0, which count as leaders, and the workers that they got in turn.
+
+        Workers are numbered from 1, unless the API server drops `ordinals.start` from their StatefulSet.
+        Source: LWS, pod_controller.go and pod_webhook.go.
+        """
+        pattern = re.compile(rf"{re.escape(name)}-\d+-0(-\d+)*")
+        stray = [pod for pod in pods if pattern.fullmatch(pod.name)]
+        return stray if any(_LEADER in pod.labels for pod in stray) else ()
+
     def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
@@ -113,7 +124,9 @@ class LeaderWorkerSetReader(JobReader):
 
         The StatefulSet of the leaders is called `SET`. Its replicas include the surge of a rollout.
         """
-        name, active = name_spec_and_status(manifest)[0], list(filter(is_active, pods))
+        name = name_spec_and_status(manifest)[0]
+        stray = {pod.key for pod in self.stray_pods(name, pods)}
+        active = [pod for pod in pods if is_active(pod) and pod.key not in stray]
         leaders = sum(_LEADER in pod.labels or pod.name.rpartition("-")[0] == name for pod in active)
         leader, worker = facts.roles
         of_leaders = (each.part.facts for each in children if each.part.ref.name == name)

@@ -69,6 +69,10 @@ _SUBMIT: Final = {
 }
 
 
+def is_ray_head(pod: Pod) -> bool:
+    return (_NODE_TYPE, "head") in pod.labels
+
+
 def _ray_container_fields(role: PodRole, *names: str) -> dict[str, Any]:
     """Return the named fields of the Ray container, which is the first in the role's Pod template."""
     first = ManifestSection(role.template or {}).at("spec").items_of("containers")[0].fields

@@ -126,7 +126,12 @@ def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
 
 def _non_blocking_note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
     return Finding(
-        code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
+        code="controller.note",
+        status=Effect.CLEARED,
+        topic=Topic.NOTE,
+        summary=summary,
+        clauses=clauses,
+        repeats=(Code.CONTROLLER_JOB_LOST, Code.CONTROLLER_STRAY_PODS),
     )
 
 
