@@ -182,7 +182,7 @@ def _failure_clauses(case: Case, part: JobPart, quote: Quoted) -> Iterator[Phras
     if failed := _failed_pods(case):
         which: Phrase = (f"the newest is {failed[-1].name}",)
         if len(failed) > 1 and (stop := case.cached(first_failure)):
-            which = ("its last run ended with the failure of ", *name_first_pod(case, stop))
+            which = ("in its last run, ", *name_first_pod(case, stop), " failed first")
         yield f"{count_noun(len(failed), 'Pod')} failed; ", *which
 
 
