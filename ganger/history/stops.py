@@ -34,7 +34,7 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.domain.workloads.stops.pod_names import PodNames
-from ganger.domain.workloads.stops.signs import POD_COLLECTOR, signs_in, signs_in_object
+from ganger.domain.workloads.stops.signs import POD_COLLECTOR, SubjectSign, signs_in, signs_in_object
 from ganger.history.followed_pods import UNREAD_TYPES, decode_in_order, follow_pods_and_their_nodes
 from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
@@ -234,7 +234,7 @@ class _StopReader:
             lives,
             job_signs,
             is_complete=self._is_complete(created),
-            has_one_pod=self._has_one_pod(),
+            has_one_pod=has_one_pod(self._job),
             over=job.over,
             find_preemptor=self._find_preemptor,
         )
@@ -255,11 +255,6 @@ class _StopReader:
         for event in events:
             if not isinstance(event.payload, ev.ObjectObserved | ev.ObjectGone) or event.payload.uid in own:
                 yield event
-
-    def _has_one_pod(self) -> bool:
-        """Whether the job is a Job with a single completion. Other jobs may have been larger."""
-        manifest = self._job.parts[0].manifest if self._job.parts else None
-        return manifest is not None and manifest.get("spec", {}).get("completions") == 1
 
     def _own_uids(self, objects: Mapping[str, _LoggedObject]) -> set[str]:
         """Return the uids of the job and of all objects that it has had."""
@@ -286,24 +281,38 @@ class _StopReader:
         """Return the lives of the job's Pods with their signs, and the signs about the whole job."""
         listed = [pod for pod in self._job.pods if self._is_dump and pod.uid not in objects]
         followed = follow_pods_and_their_nodes(self._cluster, events, self._state.position, listed)
-        unseen: dict[str, PodLife] = {}
+        of_pods = []
         job_signs = []
         for subject, uid, sign in followed.other_signs:
-            ref = Ref.parse(subject)
-            if ref.kind == POD.name:
-                unseen.setdefault(uid or ref.name, PodLife(key=ref.key, uid=uid)).add_sign(sign)
+            if subject.startswith(f"{POD.name}/"):
+                of_pods.append((subject, uid, sign))
             elif uid in own or (not uid and sign.at >= created):
                 job_signs.append(sign)
         lives = [life for life in followed.lives if life.uid in own]
-        if unseen and not self._is_complete(created):
-            missed = (each for each in unseen.values() if each.signs[0].at > created)
-            lives += (_ended_by_signs(each) for each in missed if each.name in self._own_names)
+        if of_pods and not self._is_complete(created):
+            lives += lives_of_unseen_pods(of_pods, self._own_names, created)
         if self._job.ref.kind == POD.name and any(pod.disruption for pod in self._job.pods):
             lives = [_ended_by_signs(life) for life in lives]
         return lives, job_signs
 
     def _find_preemptor(self, sign: StopSign) -> str | None:
         return find_preemptor(self._cluster, self._state, sign.preemptor, sign.position)
+
+
+def has_one_pod(job: JobView) -> bool:
+    """Whether a job is a Job with a single completion. Other jobs may have been larger."""
+    manifest = job.parts[0].manifest if job.parts else None
+    return manifest is not None and manifest.get("spec", {}).get("completions") == 1
+
+
+def lives_of_unseen_pods(signs: Iterable[SubjectSign], names: OwnPodNames, created: int) -> list[PodLife]:
+    """Return those Pods of a job of which the source has only Events. `created` is the job's creation."""
+    unseen: dict[str, PodLife] = {}
+    for subject, uid, sign in signs:
+        key = subject.partition("/")[2]
+        unseen.setdefault(uid or key, PodLife(key=key, uid=uid)).add_sign(sign)
+    own = (life for life in unseen.values() if life.signs[0].at > created and life.name in names)
+    return list(map(_ended_by_signs, own))
 
 
 def _count_deleted_after(stops: Sequence[Stop], lives: Iterable[PodLife]) -> int:

@@ -8,7 +8,9 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.stop_words import count_by_cause
 from ganger.domain.findings.stops import JobStops, Stop
+from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
+from ganger.domain.workloads.lives.runs import Activity
 from ganger.domain.workloads.stops.merging import SLOW_END_US, merge_signs
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.rows import DatedStop, JobRow
@@ -26,9 +28,11 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
     if after is not None:
         later = tuple(stop for stop in merged.stops if stop.at > after)
         merged = replace(merged, stops=later, undated=())
-    waits = job.whole_life(merged.stops).waits_after_stops()
+    life = job.whole_life(merged.stops)
+    waits = life.waits_after_stops()
     return replace(
         row,
+        stage=JobState.RUNNING if life.periods[-1].activity is Activity.RUNS else row.stage,
         stops=tuple(sorted(count_by_cause(merged).items())),
         dated_stops=tuple(_with_lost_gpu_time(merged.stops, job.all_pods)),
         waits_after_stops=tuple((begin, None if end == LATEST else end) for begin, end in waits),
@@ -36,12 +40,14 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
 
 
 def _has_signs(job: TrackedJob) -> bool:
-    return bool(job.signs) or any(pod.life.signs for pod in job.all_pods)
+    return bool(job.signs or job.unseen_pods) or any(pod.life.signs for pod in job.all_pods)
 
 
 def _merge(job: TrackedJob, *, is_complete: bool) -> JobStops:
-    lives = [pod.life for pod in job.all_pods]
-    return merge_signs(lives, job.signs, is_complete=is_complete, over=job.over)
+    lives = job.unseen_pods | {pod.life.uid: pod.life for pod in job.all_pods}
+    return merge_signs(
+        lives.values(), job.signs, is_complete=is_complete, has_one_pod=job.has_one_pod, over=job.over
+    )
 
 
 def _with_lost_gpu_time(stops: Sequence[Stop], pods: Iterable[TrackedPod]) -> Iterator[DatedStop]:
@@ -51,7 +57,7 @@ def _with_lost_gpu_time(stops: Sequence[Stop], pods: Iterable[TrackedPod]) -> It
     for stop in stops:
         own = 0
         by_claim: dict[str, int] = {}
-        for uid in stop.uids:
+        for uid in by_uid.keys() & stop.uids:
             for period in by_uid[uid].gpu_usage_periods():
                 length = min(period.end or stop.at, stop.at) - max(period.begin, counted_until.get(uid, 0))
                 gpu_time = max(length, 0) * period.gpus

@@ -18,18 +18,11 @@ from weakref import WeakKeyDictionary
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import find_unread_nodes
-from ganger.domain.describing.stop_words import count_by_cause
 from ganger.domain.errors import Expired
-from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
-from ganger.domain.workloads.stops.signs import signs_in_object
 from ganger.history.gaps import OVERDUE_US, gap_notes, gaps_between, has_lost_pods
-from ganger.history.job_subjects import NAME_PREFIX_LENGTH
-from ganger.history.recent_versions import is_dump
-from ganger.history.stops import stops_of_job
 from ganger.history.timeline import DAY, window_from_log_start_to_now
 from ganger.report.cache_fold import (
     BLOCK_JOBS,
@@ -39,7 +32,7 @@ from ganger.report.cache_fold import (
     report_cache_of,
 )
 from ganger.report.finished_jobs import JobSums, ReadBlock, RoundTimeSums
-from ganger.report.rows import CapacityStep, DatedStop, GpuPeriod, JobRow, Projection
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import BlockLost, JobBlock
@@ -109,8 +102,6 @@ def build_projection(
         else _rows_from_stored_log(cluster, 0 if is_list else since or 0, stop, pick)
     )
     jobs = split_shared_claim_gpus(jobs)
-    if is_dump(cluster, cluster.state):
-        jobs = list(_with_stops_of_deleted_pods(cluster, jobs))
     jobs.sort(key=attrgetter("created", "id"))
     begin, end = window_from_log_start_to_now(cluster)
     notes = []
@@ -171,25 +162,6 @@ def sum_jobs_at_times(
     projection = build_projection(cluster, times[0], times[-1], stop, add_finished_jobs)
     sums.add_jobs(projection.jobs)
     return projection, sums
-
-
-def _with_stops_of_deleted_pods(cluster: Cluster, jobs: Iterable[JobRow]) -> Iterator[JobRow]:
-    """Count the stops in a dump as `why` does, which also finds the Pods of which only Events are left."""
-    with cluster.lock:
-        state = cluster.state
-        events = state.read_objects.get(KUBE_EVENT.name, {}).values()
-        signs = (sign for stored in events for sign in signs_in_object(KUBE_EVENT.name, stored.manifest))
-        keys = sorted({subject.partition("/")[2] for subject, _, _ in signs})
-        for job in jobs:
-            prefix = f"{job.namespace}/{job.name[:NAME_PREFIX_LENGTH]}"
-            nearest = bisect_left(keys, prefix)
-            if job.stops or (nearest < len(keys) and keys[nearest].startswith(prefix)):
-                stops = stops_of_job(cluster, state, Ref(job.kind, job.namespace, job.name))
-                lost = {each.at: each.lost for each in job.dated_stops}
-                dated = tuple(DatedStop(each.at, each.cause, lost.pop(each.at, 0)) for each in stops.stops)
-                yield replace(job, stops=tuple(sorted(count_by_cause(stops).items())), dated_stops=dated)
-            else:
-                yield job
 
 
 def _rows_from_in_memory_log(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:

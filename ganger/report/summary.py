@@ -90,23 +90,26 @@ def _describe_stops(report: Report) -> Iterator[str]:
     if in_window:
         jobs = "Jobs" if in_window == in_table else "In that time, jobs of any age"
         yield f"{jobs} were {describe_causes(in_window, at_least=is_lower_bound)}."
-        yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
     if in_table and in_table != in_window:
         causes = describe_causes(in_table, at_least=is_lower_bound)
         yield f"So far, the jobs created in that time were {causes}."
     if (seconds := total.wait_after_stops_hours * 3600) >= 1:
         at_least = "at least " if total.at_least else ""
         yield f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again."
+    yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
 
 
 def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str]:
-    causes = sorted(report.stops_in_window, key=lambda each: -each.gpu_hours_lost)
-    if not (lost := sum(each.gpu_hours_lost for each in causes)):
+    costly = (each for each in report.stops_in_window if each.gpu_hours_lost)
+    causes = sorted(costly, key=lambda each: -each.gpu_hours_lost)
+    if not causes:
         return
-    hours = f"at least {format_hours(lost)}" if is_lower_bound else format_hours(lost)
+    at_least = "at least " if is_lower_bound else ""
+    hours = format_hours(sum(each.gpu_hours_lost for each in causes))
     parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)
-    by_cause = f" ({'; '.join(parts)})" if len(causes) > 1 else ""
-    yield f"The stopped Pods lost the work of {hours} GPU-hours since they began{by_cause}, checkpoints aside."
+    by_cause = f" ({'; '.join(parts)})" if len(report.stops_in_window) > 1 else ""
+    lost = f"{at_least}{hours} GPU-hours of earlier work{by_cause}"
+    yield f"Without checkpoints, the stops in that time lost {lost}."
 
 
 def _describe_wasted_gpu_hours(report: Report) -> str:

@@ -26,7 +26,7 @@ from ganger.domain.workloads.lives.demand import (
     reported_start,
     with_demand,
 )
-from ganger.domain.workloads.lives.pod_life import LifeStage
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
@@ -113,7 +113,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     Pods' GPU needs. `namespace_labels` date from when it was bound. `size`: the most Pods that it has had at
     once before its start. `deleted`: when its own object was deleted. `signs`: those about the whole job.
     `deleted_successes` counts its deleted Pods that had succeeded, and `kept_pods` the `deleted_pods` that
-    were still needed at the last look.
+    were still needed at the last look. Of its `unseen_pods`, the log has only Events.
     """
 
     id: str
@@ -145,6 +145,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     deleted_pods: list[TrackedPod] = []
     deleted_successes: int = 0
     kept_pods: int = 0
+    unseen_pods: dict[str, PodLife] = {}
+    has_one_pod: bool = False
     missing_past: MissingPast | None = None
 
     @property

@@ -1,18 +1,28 @@
 """Gives the signs of stops to the tracked Pods and jobs that they are about."""
 
+from bisect import bisect_left
 from collections.abc import Iterable
+from operator import itemgetter
 from typing import Final
 
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.stops import StopSign
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import view_of
+from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.stops.signs import SubjectSign, signs_in, signs_in_object
+from ganger.history.job_subjects import NAME_PREFIX_LENGTH
+from ganger.history.stops import OwnPodNames, has_one_pod, lives_of_unseen_pods
 from ganger.report.job_index import JobIndex
 from ganger.report.tracked_job import TrackedJob
+from ganger.worker.cluster import Cluster
 
+_SUBJECT: Final = itemgetter(0)
 _GROUP_CREATIONS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded)
 TYPES_WITH_SIGNS: Final = frozenset(
     {ev.PodUpdated, ev.PodDeleted, ev.PodEvicted, ev.VerdictObserved, ev.ObjectObserved, *_GROUP_CREATIONS}
@@ -20,31 +30,61 @@ TYPES_WITH_SIGNS: Final = frozenset(
 
 
 class TrackedSigns:
-    def __init__(self, state: State, filing: JobIndex, follower: PodFollower) -> None:
+    def __init__(self, cluster: Cluster, state: State, filing: JobIndex, follower: PodFollower) -> None:
+        self._cluster = cluster
         self._follower = follower
         self._state = state
         self._filing = filing
 
-    def read_event(self, event: ev.Event) -> None:
+    def read_event(self, event: ev.Event) -> list[SubjectSign]:
+        """Read the signs in an event. Return those about unknown objects."""
         if not isinstance(event.payload, _GROUP_CREATIONS):
-            self._add_signs(signs_in(event))
-        elif workload := self._state.read_objects.get(KUEUE_WORKLOAD.name, {}).get(event.payload.key):
-            # A Workload belongs to a job only from the creation of its group.
-            self._add_signs(signs_in_object(KUEUE_WORKLOAD.name, workload.manifest))
+            return self.add_signs(signs_in(event))
+        # A Workload belongs to a job only from the creation of its group.
+        workload = self._state.read_objects.get(KUEUE_WORKLOAD.name, {}).get(event.payload.key)
+        return self.add_signs(signs_in_object(KUEUE_WORKLOAD.name, workload.manifest) if workload else ())
 
     def read_stored_objects(self) -> None:
         """Read the signs in the objects that exist where the log begins."""
         for kind, objects in sorted(self._state.read_objects.items()):
             for key in sorted(objects):
-                self._add_signs(signs_in_object(kind, objects[key].manifest))
+                self.add_signs(signs_in_object(kind, objects[key].manifest))
 
-    def _add_signs(self, signs: Iterable[SubjectSign]) -> None:
+    def add_unseen_pods(self, jobs: Iterable[TrackedJob], strays: Iterable[SubjectSign]) -> None:
+        """Give jobs the Pods that were gone before the log saw them, by the names in the signs."""
+        strays = sorted(strays, key=_SUBJECT)
+        for job in jobs if strays else ():
+            ref = Ref.parse(job.subject)
+            prefix = f"{POD.name}/{ref.namespace}/{ref.name[:NAME_PREFIX_LENGTH]}"
+            first = bisect_left(strays, prefix, key=_SUBJECT)
+            named = strays[first : bisect_left(strays, f"{prefix}~", key=_SUBJECT)]
+            if not named or ref.kind in (POD.name, POD_GROUP, COMPOSITE):
+                continue
+            created = (job.top or job.life).created
+            view = view_of(
+                self._state, self._cluster.manifests_at, ref, OwnerLookup.for_cluster(self._cluster)
+            )
+            lives = lives_of_unseen_pods(named, OwnPodNames(self._cluster, self._state, view), created)
+            job.unseen_pods = job.unseen_pods | {life.uid or life.key: life for life in lives}
+            job.has_one_pod = has_one_pod(view)
+
+    def add_signs(self, signs: Iterable[SubjectSign]) -> list[SubjectSign]:
+        """Give signs to their Pods and jobs. Return the *strays*, which are about unknown objects."""
+        strays = []
         for subject, uid, sign in signs:
             kind, _, key = subject.partition("/")
             if kind == POD.name:
-                self._follower.add_sign(key, uid, sign)
-            elif (job := self._job_of_object(kind, key, uid)) and sign not in job.signs:
-                job.signs += (sign,)
+                is_known = self._follower.add_sign(key, uid, sign) is not None
+            else:
+                is_known = self._add_job_sign(self._job_of_object(kind, key, uid), sign)
+            if not is_known:
+                strays.append((subject, uid, sign))
+        return strays
+
+    def _add_job_sign(self, job: TrackedJob | None, sign: StopSign) -> bool:
+        if job is not None and sign not in job.signs:
+            job.signs += (sign,)
+        return job is not None
 
     def _job_of_object(self, kind: str, key: str, uid: str) -> TrackedJob | None:
         """Return the job of an object whose `kind` lacks its API group; None for another uid."""

@@ -7,6 +7,7 @@ note what their events do. A row is closed when its job has no member left, or h
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from itertools import filterfalse
 from typing import Any, Final
 
 import msgspec
@@ -34,6 +35,7 @@ from ganger.domain.workloads.lives.demand import (
 from ganger.domain.workloads.lives.follower import NodeTrouble, PodFollower, set_owner
 from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.stops.signs import SubjectSign
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.gaps import has_lost_pods
@@ -53,6 +55,9 @@ FORMAT: Final = 10
 Raise it when the same log gives others.
 """
 
+_STRAY_US: Final = 60 * SECOND
+"""So long a sign waits for its object, since each kind has its own list and watch."""
+
 
 class _Checkpoint(msgspec.Struct):
     open: OpenJobs = msgspec.field(default_factory=OpenJobs)
@@ -61,6 +66,9 @@ class _Checkpoint(msgspec.Struct):
     begins: int = 0
     """The time from which the log has all events of Pods."""
     node_troubles: dict[str, NodeTrouble] = {}
+    strays: list[SubjectSign] = []
+    """The signs about unknown objects, since the time `strays_since`."""
+    strays_since: int = 0
 
 
 def drop_periods_from_checkpoint(saved: bytes, ended_by: int) -> bytes:
@@ -92,7 +100,7 @@ class JobTracker:
         self._pods = TrackedPods(state, self._filing, self._nodes, self.follower)
         self._parts = TrackedParts(state, self._filing, self._nodes, self._pods)
         self._notes = self._handlers_by_type()
-        self._signs = TrackedSigns(state, self._filing, self.follower)
+        self._signs = TrackedSigns(cluster, state, self._filing, self.follower)
         self._counts_stops = counts_stops
         if saved is None and state.position:
             kept.begins = state.at
@@ -109,6 +117,7 @@ class JobTracker:
         return taken
 
     def rows_of_open_jobs(self) -> list[JobRow]:
+        self._place_strays(self._filing.jobs)
         copies = [job.mutable_copy() for job in self._filing.jobs if job.counts_in_report]
         for job in copies:
             if job.id in self._kept.open.unsettled:
@@ -136,7 +145,7 @@ class JobTracker:
         if is_watched and job.missing_past is not None:
             # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
             return with_stops(row, job, is_complete=True, after=job.missing_past.until)
-        return with_stops(row, job, is_complete=is_watched and row.created + SECOND > self._kept.begins)
+        return with_stops(row, job, is_complete=self._has_all_pods(job))
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
@@ -189,6 +198,9 @@ class JobTracker:
         follower = self.follower
         for event in events:
             if event.at != follower.seen.at:
+                if self._kept.strays and event.at - self._kept.strays_since > _STRAY_US:
+                    self._place_strays(self._filing.jobs)
+                    self._kept.strays = []
                 self._update_and_close_changed_jobs()
                 follower.move_to(event.at)
                 self._kept.begins = self._kept.begins or event.at
@@ -197,7 +209,20 @@ class JobTracker:
             if (note := self._notes.get(type(event.payload))) is not None:
                 note(event.payload)
             if self._counts_stops and type(event.payload) in TYPES_WITH_SIGNS:
-                self._signs.read_event(event)
+                self._keep_strays(self._signs.read_event(event))
+
+    def _keep_strays(self, strays: list[SubjectSign]) -> None:
+        if not self._kept.strays:
+            self._kept.strays_since = self.follower.seen.at
+        self._kept.strays += strays
+
+    def _place_strays(self, jobs: Iterable[TrackedJob]) -> None:
+        self._kept.strays = self._signs.add_signs(self._kept.strays)
+        self._signs.add_unseen_pods(filterfalse(self._has_all_pods, jobs), self._kept.strays)
+
+    def _has_all_pods(self, job: TrackedJob) -> bool:
+        """Whether the log has watched the Pods since the job's creation."""
+        return bool(self.follower.seen.slack) and job.life.created + SECOND > self._kept.begins
 
     def _update_and_close_changed_jobs(self) -> None:
         kept = self._kept.open
@@ -206,6 +231,8 @@ class JobTracker:
             if job.life.bound is not None and not job.namespace_labels:
                 job.namespace_labels = self._namespace_labels(job)
             if job.life.ended is not None and (not (job.pods or job.parts) or self._has_ended_for_good(job)):
+                if self._kept.strays:
+                    self._place_strays([job])
                 if job.counts_in_report:
                     self._kept.closed.append(self._build_row(job))
                 self._filing.remove_job(job)

@@ -127,7 +127,8 @@ def _job_state(job: ReportGroup) -> str:
     has_started = job.has_started if job.at_least else bool(job.started)  # older servers send only `started`
     if job.ended:
         return "never started" if has_started is False else "ended"
-    if has_started is None:
+    is_stopped = has_started and job.stops and job.stage != "running"
+    if has_started is None or is_stopped:
         return "not running"
     return "started" if has_started else "waiting"
 
