@@ -102,7 +102,7 @@ def test_each_cause_has_a_cure_whose_commands_only_read():
 )
 def test_suspect_node(pods, nodes, fields, suspect):
     fields = {"at": 1, "cause": StopCause.CONTAINER_FAILED, "had_peers_elsewhere": True, **fields}
-    stops = [Stop(pod_uid=pod, node=node, **fields) for pod, node in zip(pods, nodes, strict=True)]
+    stops = [Stop(member=pod, node=node, **fields) for pod, node in zip(pods, nodes, strict=True)]
     assert find_suspect_node(stops) == suspect
 
 

@@ -12,8 +12,9 @@ from ganger.domain.kube.kinds import EVENT
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import Event, ObjectObserved
 from ganger.domain.observing.observer import Observation, Observer
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.read_kinds.events import events_about
-from ganger.domain.workloads.stops.merging import PodRun, merge_signs
+from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.domain.workloads.stops.signs import signs_in, signs_in_object
 from ganger.replay.exporting.redact import redact_log
 from ganger.sources.api_server.lists import Collection
@@ -244,7 +245,7 @@ def test_each_repetition_of_a_kill_is_logged_with_its_count():
 )
 def test_the_last_status_of_a_pod(status, stops):
     signs = signs_of(watch(pod({"phase": "Running"}), pod({"phase": "Failed", **status})))
-    run = PodRun(name="train", node="a", bound=SECOND, ended=100 * SECOND, signs=tuple(signs))
+    run = PodLife(key="train", node="a", bound=SECOND, ended=100 * SECOND, signs=tuple(signs))
     assert [(stop.cause, stop.container) for stop in merge_signs([run]).stops] == stops
 
 
