@@ -25,6 +25,7 @@ from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import total_gpus_of_pods
 from ganger.why.checks.started import job_pod_counts
+from ganger.why.waiting.many_jobs import counted_pods
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 JOBS_PER_PAGE: Final = 50
@@ -201,5 +202,5 @@ def _waiting_job_row(job: UnstartedJob, now: int) -> _JobListRow:
 
 def _running_job_row(case: Case) -> _JobListRow:
     pods = case.job.bound
-    gpus = to_card_count(total_gpus_of_pods(case, pods))
+    gpus = to_card_count(total_gpus_of_pods(case, counted_pods(case, pods)))
     return _JobListRow(job_pod_counts(case), case.now - min(map(pod_start_time, pods)), gpus)

@@ -15,10 +15,11 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.job_life import min_pods_of_tree
 from ganger.domain.kube.resources import is_sidecar
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.objects import COMPOSITE, Group, Pod
 from ganger.domain.workloads.jobs.reader import OperatorProgress
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
+from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.case.failed_pods import has_failed_without_survivors
@@ -242,6 +243,8 @@ def is_obviously_running(case: Case) -> bool:
             facts and (facts.suspended or facts.failed or facts.reports_progress(*_NOT_BEGUN))
         ):
             return False
+    if case.ref.kind == COMPOSITE and not job.parts and gang_shortfall(case):
+        return False
     sizes = Counter(pod.group for pod in job.pods)
     leaves = (leaf for root in job.groups for leaf in state.leaf_group_keys(root.kind, root.key))
     return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)

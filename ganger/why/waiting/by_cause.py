@@ -34,7 +34,12 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
+from ganger.why.waiting.many_jobs import (
+    ManyJobs,
+    gpu_demand_of,
+    is_counted_by_its_jobs,
+    wait_start_of,
+)
 from ganger.worker.cluster import Cluster
 
 RECHECK_INTERVAL_US: Final = 60 * SECOND
@@ -142,7 +147,7 @@ class JobsByCause:
             for case in map(many.case_of, all_jobs(self._cluster, state, place)):
                 between_jobs()
                 with CheckGuard(case.ref) as guard:
-                    if not is_obviously_running(case):
+                    if not (is_obviously_running(case) or is_counted_by_its_jobs(case)):
                         job = jobs[case.ref] = _earlier_check_if_same_uid(case, earlier.get(case.ref))
                         if _needs_recheck(job, now) or _is_job_affected(case, job, changes):
                             outdated.append(case)

@@ -3,7 +3,7 @@
 The Cases share a copy of the State, and the findings of equal jobs.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
@@ -21,8 +21,11 @@ from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import pending_creation_of
 from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_view import view_of
+from ganger.domain.workloads.jobs.ownership import ownership_index_for
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.why.case.case import Case
+from ganger.why.case.absent_members import gang_shortfall
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.job_gpus import PodCountAndGpus, gpu_counter_for, gpus_of_template, gpus_per_pod
 from ganger.why.checks.reported_cause import with_reported_cause
@@ -55,6 +58,47 @@ class ManyJobs:
         return ManyJobs(self._cluster, fork_as_observed_only(self._state), self._now)
 
 
+def is_counted_by_its_jobs(case: Case) -> bool:
+    """Return True for a tree or gang that several jobs share. Lists have those jobs instead, as `report` has.
+
+    It counts itself if it also has Pods of no job, or if it lacks members that none of its jobs misses.
+    """
+    if not _is_gang_without_owner(case):
+        return False
+    jobs = {case.job_of(pod) for pod in case.job.pods} or _jobs_that_will_join(case)
+    if not jobs or case.ref in jobs:
+        return False
+    return gang_shortfall(case) is None or any(case.for_other_job(job).job.missing for job in jobs)
+
+
+def _jobs_that_will_join(case: Case) -> set[Ref]:
+    """Return the jobs whose missing Pods name a PodGroup of the tree or gang."""
+    by_group = case.cached_for_all_jobs(_jobs_by_named_group, (_jobs_by_named_group, case.ref.namespace))
+    leaves = case.state.leaf_group_keys(case.ref.kind, case.ref.key)
+    return {job for leaf in leaves for job in by_group.get(leaf, ())}
+
+
+def _jobs_by_named_group(case: Case) -> dict[str, set[Ref]]:
+    jobs: dict[str, set[Ref]] = {}
+    for ref in ownership_index_for(case.state, case.makers, case.ref.namespace).jobs:
+        for role in view_of(case.state, case.manifests_at, ref, case.makers).missing:
+            match role.template:
+                case {"spec": {"schedulingGroup": {"podGroupName": str(name)}}}:
+                    jobs.setdefault(f"{ref.namespace}/{name}", set()).add(ref)
+    return jobs
+
+
+def counted_pods(case: Case, pods: Iterable[Pod]) -> list[Pod]:
+    """Return those of a listed job's `pods` that no other job in the list has."""
+    if not _is_gang_without_owner(case):
+        return list(pods)
+    return [pod for pod in pods if case.job_of(pod).kind in SCHEDULED_KINDS]
+
+
+def _is_gang_without_owner(case: Case) -> bool:
+    return bool(case.job.groups) and not case.job.parts
+
+
 class GpuDemand(NamedTuple):
     """The GPUs that a job requests. `unknown` names the resources whose share of a card is a guess."""
 
@@ -85,7 +129,7 @@ def _gpus_of_wanted_pods(case: Case) -> Iterator[PodCountAndGpus]:
         reserved = top.reader.roles_for_quota(top.manifest, top.facts)
         if reserved != top.facts.roles:
             job = job._replace(missing=tuple(reserved))
-    yield from gpus_per_pod(case, list(filter(is_active, job.pods)))
+    yield from gpus_per_pod(case, counted_pods(case, filter(is_active, job.pods)))
     for each in pending_creation_of(case.state, job).pods:
         yield gpus_of_template(case, each.role.number, {**(each.role.template or {}), "spec": each.spec})
 

@@ -36,7 +36,12 @@ from ganger.why.case.case import Case
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
+from ganger.why.waiting.many_jobs import (
+    ManyJobs,
+    gpu_demand_of,
+    is_counted_by_its_jobs,
+    wait_start_of,
+)
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 
@@ -124,6 +129,8 @@ def unstarted_jobs(
     for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
         case = many.case_of(ref)
         with CheckGuard(ref) as guard:
+            if is_counted_by_its_jobs(case):
+                continue
             if is_obviously_running(case):
                 on_started(case)
             else:
