@@ -1,7 +1,7 @@
 """The Pods that must get nodes together, for each choice of groups with which a job could start."""
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from itertools import islice, product
+from itertools import islice, product, repeat
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name
@@ -83,9 +84,26 @@ def demand_of_whole_job(case: Case) -> Demand:
     """Return the demand of a job without a group, if all the Pods that it needs must run at once."""
     job = case.job
     running = [pod for pod in job.bound if pod.deletion is None]
-    uncreated = sum(role.number for role in job.missing)
-    needed = job.needed - len(running) - uncreated if job.needed else len(job.pending)
-    return demand_of_pods(case, job.pending, needed, running)
+    stand_ins = list(_stand_ins_for_missing_pods(job))
+    waiting = [*job.pending, *stand_ins]
+    uncounted = sum(role.number for role in job.missing) - len(stand_ins)
+    needed = job.needed - len(running) - uncounted if job.needed else len(waiting)
+    return demand_of_pods(case, waiting, needed, running)
+
+
+def _stand_ins_for_missing_pods(job: JobView) -> Iterator[Pod]:
+    """Yield a pending Pod of the same role for each missing Pod: a controller creates its Pods in steps."""
+    facts = job.parts[0].facts if job.parts else None
+    if facts is None or not job.missing:
+        return
+    examples = {
+        facts.roles[index].name: pod
+        for pod in job.pending
+        if pod.deletion is None and (index := role_index(facts.roles, pod)) is not None
+    }
+    for role in job.missing:
+        if role.name in examples:
+            yield from repeat(examples[role.name], role.number)
 
 
 def demand_of_pods(
