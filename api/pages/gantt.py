@@ -11,13 +11,15 @@ from ganger.api.pages.formatting import amount_with_unit, display_name, format_u
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
 from ganger.api.pages.page_cache import PageCache, make_timeout_check
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import to_card_count
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
-from ganger.history.node_users import SCHEDULED, NodesHeld, first_scheduled_moment_after
+from ganger.history.attempts import SCHEDULED, first_scheduled_moment_after
+from ganger.history.node_users import NodesHeld
 from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, window_from_log_start_to_now
 from ganger.history.times.moments import Moment
 from ganger.report.finished_jobs import jobs_with_longest_waits
@@ -47,7 +49,7 @@ def _gantt_template_values(cluster: Cluster, page: PageFrame, answer: Explanatio
     target = answer.object
     about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
-        until = first_scheduled_moment_after(cluster, *about, after=page.position)
+        until = first_scheduled_moment_after(cluster, Ref.parse(target.subject), after=page.position)
     elif answer.before is not None and answer.since is not None:  # it is deleted
         until = Moment(page.position, parse_rfc3339(answer.since))
     else:

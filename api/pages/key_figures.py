@@ -15,6 +15,7 @@ from ganger.domain.state.totals import totals_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.job_progress import PodSetProgress
 from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.wait_lines import count_attempts_of_wait
 
 
 class KeyFigure(NamedTuple):
@@ -48,7 +49,9 @@ def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
     yield KeyFigure(format_duration(waited), "waiting, since", answer.waiting_since)
-    yield from _attempt_count_figure(answer)
+    attempts, noun = count_attempts_of_wait(answer)
+    if attempts:
+        yield KeyFigure(str(attempts), noun)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
         what = resource_display_name(answer.holders[0].resource)

@@ -340,14 +340,12 @@ def _job_size_and_headline_figures(
     if progress is None:
         is_gone = answer.waiting_since is None
         phases = (
-            count_pods_by_last_phase(cluster.log, answer.object.subject, answer.at.position)
-            if is_gone
-            else None
+            count_pods_by_last_phase(cluster, answer.object.subject, answer.at.position) if is_gone else None
         )
     else:
         phases = progress.phases
         if answer.waiting_since is None:
-            figures = started_job_figures(answer, progress, progress.end_time(cluster.log))
+            figures = started_job_figures(answer, progress, progress.end_time(cluster))
     return {
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],

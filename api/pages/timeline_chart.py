@@ -18,7 +18,7 @@ from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus
-from ganger.history.node_users import AttemptInTime
+from ganger.history.attempts import AttemptInTime
 from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, choose_sample_interval
 from ganger.history.times.moments import Moment
 from ganger.report.finished_jobs import JobSums

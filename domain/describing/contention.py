@@ -39,7 +39,7 @@ class Occupants(NamedTuple):
 
     `subject` is its name, and `manifest` the log position of one Pod's manifest. `amount` is its use of the
     contested resource, in base units. `created` and `started` are the earliest among its Pods, in
-    microseconds.
+    microseconds. `members` has the key of each Pod by its uid.
     """
 
     subject: str
@@ -50,6 +50,7 @@ class Occupants(NamedTuple):
     amount: int
     created: int
     started: int
+    members: dict[str, str]
 
 
 def wait_start_time(state: State, record: Pod | Group) -> int | None:
@@ -191,6 +192,7 @@ def _occupants_by_gang(
                 amount,
                 pod.created_us,
                 pod_start_time(pod),
+                {pod.uid: pod.key},
             )
         elif amount:
             gangs.setdefault(state.entity_name(pod), []).append(pod)
@@ -205,6 +207,7 @@ def _occupants_by_gang(
                 amount=sum(amounts[pod.spec.shape] for pod in pods),
                 created=min(pod.created_us for pod in pods),
                 started=min(map(pod_start_time, pods)),
+                members={pod.uid: pod.key for pod in pods},
             )
 
 

@@ -51,6 +51,23 @@ def find_object(
     )
 
 
+def job_without_gang(
+    cluster: "Cluster", words: tuple[str, ...], member: tuple[Kind, str], position: int | None
+) -> Ref | None:
+    """Return the job that the user named, if `find_object` returned one of its Pods as `member`."""
+    from ganger.history.lookup.named_jobs import JobFinder
+
+    parts = split_name(words)
+    kind, key = member
+    if kind is not POD or (parts.kind is not None and _find_non_job_kind(parts.kind) is not None):
+        return None
+    state = cluster.state if position is None else cluster.state_at(position)
+    finder = JobFinder(cluster, state, key.partition("/")[0], only=True)
+    name = _name_to_look_up(cluster, parts)
+    match = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
+    return match if isinstance(match, Ref) else None
+
+
 def find_job_or_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:

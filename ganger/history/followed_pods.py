@@ -95,6 +95,21 @@ def follow_pods_and_their_nodes(
     return follow_pods(cluster, sorted([*events, *of_nodes], key=attrgetter("position")), listed)
 
 
+def lives_of_pods(cluster: Cluster, keys: Iterable[str], until: int) -> dict[str, PodLife]:
+    """Return by uid the lives of all Pods that have had one of `keys`, as of the position `until`."""
+    events = read_events_of(cluster.log, {f"{POD.name}/{key}" for key in keys}, until)
+    return follow_pods(cluster, events).follower.by_uid
+
+
+def stages_after(cluster: Cluster, events: Sequence[ev.Event]) -> list[tuple[ev.Event, PodLife, LifeStage]]:
+    """Return each of `events` that is about a Pod, with that Pod's life and its stage after the event."""
+    if not events:
+        return []
+    of_pods = read_events_of(cluster.log, pod_subjects_in(events), events[-1].position)
+    stages = follow_pods(cluster, of_pods).stages
+    return [(event, *stages[event.position]) for event in events if event.position in stages]
+
+
 def pod_subjects_in(events: Iterable[ev.Event]) -> set[str]:
     subjects = (subject for event in events for subject in ev.subjects_of_event(event.payload))
     return {subject for subject in subjects if subject.startswith(f"{POD.name}/")}

@@ -1,10 +1,11 @@
 """Finds the job for which another job was preempted, also after its deletion."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 import msgspec
 
+from ganger.domain.findings.stops import Stop
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
@@ -16,6 +17,11 @@ from ganger.worker.cluster import Cluster
 
 _NEAR_EVENTS: Final = 300
 """A preemptor is rejected just before a preemption, and gets its room soon after it."""
+
+
+def preemptors_in(stops: Iterable[Stop]) -> frozenset[str]:
+    """Return the subjects of the jobs that have preempted a job. They are not also said to overtake it."""
+    return frozenset(stop.preemptor for stop in stops if stop.preemptor)
 
 
 def find_preemptor(cluster: Cluster, state: State, names: Sequence[str], position: int) -> str | None:

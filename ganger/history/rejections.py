@@ -325,15 +325,19 @@ def _redact_reasons(rejection: LoggedRejection, redact: Callable[[str], str]) ->
     return msgspec.structs.replace(rejection, reasons=tuple(reasons))
 
 
+def can_be_scheduled(ref: Ref) -> bool:
+    """Return True for a Pod, a group or a job."""
+    return find_kind(ref.kind) in (None, POD, POD_GROUP, COMPOSITE_POD_GROUP)
+
+
 def object_events(cluster: Cluster, ref: Ref) -> Iterator[StoredEvent]:
     """Yield the history of a Pod, a group or a job. A group also has the events of its whole tree."""
-    kind = find_kind(ref.kind)
-    if kind not in (None, POD, POD_GROUP, COMPOSITE_POD_GROUP):
+    if not can_be_scheduled(ref):
         rule = "must be a Pod, a PodGroup, a CompositePodGroup or a job"
         raise _bad_value_error("object", ref.subject, rule)
     excerpt = Excerpt(cluster, ref).require_existing()
     yield from excerpt.events()
-    if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
+    if excerpt.kind in (POD_GROUP, COMPOSITE_POD_GROUP):
         for root in find_root_composites(cluster, ref.subject):
             yield from cluster.log.history(root)
             if cluster.state.observed is not None:  # ganger's own attempts are all about the root

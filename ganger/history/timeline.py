@@ -15,22 +15,18 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.contention import wait_start_time
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import ResourceTotals, Totals, totals_of
+from ganger.history.attempts import SCHEDULED, AttemptInTime, attempts_of
+from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.gaps import gap_notes
-from ganger.history.history import stored_events_of
 from ganger.history.lookup.find import with_date_of_cut
-from ganger.history.node_users import (
-    SCHEDULED,
-    AttemptInTime,
-    NodesHeld,
-    attempts_and_node_users_of,
-    scheduling_attempts_in,
-)
+from ganger.history.node_users import NodesHeld, attempts_and_node_users_of
 from ganger.history.times.moments import Moment, log_start_time
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
@@ -117,8 +113,10 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
     """The samples, the oldest first."""
     object: str | None = None
     """The subject of the gang or Pod that was asked about, or None."""
+    job: str | UnsetType = UNSET
+    """The subject of the job that was asked about, if it has no gang. `object` is then one of its Pods."""
     attempts: tuple[AttemptInTime, ...] = ()
-    """The newest 1,000 scheduling attempts of `object`."""
+    """The newest 1,000 scheduling attempts of `job`, or else of `object`."""
     more_attempts: int = 0
     """How many attempts are left out."""
     held: tuple[NodesHeld, ...] = ()
@@ -147,6 +145,7 @@ def build_timeline(
     *,
     points: int = DEFAULT_POINTS,
     about: tuple[Kind, str] | None = None,
+    job: Ref | None = None,
 ) -> Timeline:
     """Sample the cluster's usage at up to `points` times between `since` and `until`.
 
@@ -154,11 +153,15 @@ def build_timeline(
     day old and not before `since`. `since` defaults to a day earlier, or to the start of the log.
 
     If `about` names an object, the range defaults to its first and last event (open-ended while it waits).
-    Raises NotFound if it never existed.
+    Raises NotFound if it never existed. If the object stands for a `job`, the range and the attempts are
+    those of the whole job.
     """
     if about is not None:
         about = resolve_logged_kind_and_key(cluster, *about)
-        since, until = lifetime_bounds(cluster, *about, since, until)
+        if job is None:
+            since, until = lifetime_bounds(cluster, *about, since, until)
+        else:
+            since, until = _bounds_of_job(cluster, job, about, since, until)
     span = _resolve_time_range(cluster, since, until)
     begin, end = span.begin, span.end
     step = choose_sample_interval(begin.now, end.now, points)
@@ -174,10 +177,11 @@ def build_timeline(
     if about is None:
         return answer
     kind, key = about
-    story = attempts_and_node_users_of(cluster, kind, key, begin, end, span.state)
+    story = attempts_and_node_users_of(cluster, kind, key, begin, end, end=span.state, job=job)
     return replace(
         answer,
         object=f"{kind.name}/{key}",
+        job=UNSET if job is None else job.subject,
         attempts=tuple(story.attempts),
         more_attempts=story.more_attempts,
         held=tuple(story.held),
@@ -239,6 +243,22 @@ def lifetime_bounds(
             (last,) = cluster.log.history(subject, limit=1, newest_first=True)
             until = max(oldest, Moment(last.position, last.at))
     return since or max(oldest, Moment(first.position, first.at)), until
+
+
+def _bounds_of_job(
+    cluster: Cluster, job: Ref, member: tuple[Kind, str], since: Moment | None, until: Moment | None
+) -> tuple[Moment, Moment | None]:
+    """Return the `lifetime_bounds` of a member, with defaults that span the newest job of this name."""
+    first, last = lifetime_bounds(cluster, *member, since, until)
+    end = None if until is None else ExcerptBound(until.now, until.position)
+    lives = Excerpt(cluster, job, until=end).object_lifetimes
+    start = cluster.log.position_before_start()
+    moments = [
+        Moment(each.position, each.at) for life in lives[-1:] for each in life.events if each.position > start
+    ]
+    if last is not None:
+        last = until or max([last, *moments])
+    return since or min([first, *moments]), last
 
 
 def _resolve_time_range(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
@@ -414,7 +434,7 @@ def gang_timeline_of(cluster: Cluster, kind: Kind, key: str, possible: TimeWindo
     """Return a gang's creation time, attempts and chart window. Raises NotFound if it never existed."""
     kind, key = resolve_logged_kind_and_key(cluster, kind, key)
     first, last = lifetime_bounds(cluster, kind, key, None, None)
-    attempts = list(scheduling_attempts_in(list(stored_events_of(cluster.log, kind, key))))
+    attempts = attempts_of(cluster, Ref.parse(f"{kind.name}/{key}"))
     if last is None:
         end = cluster.log.head().at
     elif attempts and attempts[-1].outcome == SCHEDULED:

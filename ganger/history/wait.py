@@ -26,7 +26,12 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.history.followed_pods import lives_of_pods
 from ganger.history.history import decode_attempt, newest_event_of
+from ganger.history.lookup.jobs import top_level_job_of
+from ganger.history.preemptors import preemptors_in
+from ganger.history.stops import stops_of_job
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in
@@ -110,6 +115,7 @@ class WaitSummary(NamedTuple):
     more_overtakers: int = 0
     overtakers_cut_off: bool = False
     siblings: str = ""
+    failed_attempts: int | None = None
 
 
 def summarize_wait(
@@ -134,9 +140,10 @@ def summarize_wait(
             owned.append(each)
         else:
             siblings = _describe_sibling_usage(each, resource)
+    overtakers = without_preemptors(cluster, state, record, [*wait.overtakers, *gone])
     first = [
         each
-        for each in _group_by_workload(cluster, sorted([*wait.overtakers, *gone], key=_newest_start_sort_key))
+        for each in _group_by_workload(cluster, sorted(overtakers, key=_newest_start_sort_key))
         if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
     ]
     return WaitSummary(
@@ -150,6 +157,23 @@ def summarize_wait(
         more_overtakers=max(len(first) - MAX_LISTED_JOBS, 0),
         overtakers_cut_off=cut_off,
     )
+
+
+def without_preemptors(
+    cluster: Cluster, state: State, waiting: Pod | Group, later: Sequence[Occupants]
+) -> Sequence[Occupants]:
+    """Return the gangs and Pods of `later` that have not preempted the job of `waiting`."""
+    if not later:
+        return later
+    preemptors = preemptors_in(stops_of_job(cluster, state, top_level_job_of(cluster, state, waiting)).stops)
+    if not preemptors:
+        return later
+    manifests = cluster.manifests_at({each.manifest for each in later})
+    return [
+        each
+        for each in later
+        if preemptors.isdisjoint((each.subject, owning_job_of(manifests[each.manifest]["metadata"])))
+    ]
 
 
 # By workload
@@ -190,6 +214,7 @@ def sum_capacity_usage(one: Occupants, other: Occupants) -> Occupants:
         amount=one.amount + other.amount,
         created=min(one.created, other.created),
         started=min(one.started, other.started),
+        members=one.members | other.members,
     )
 
 
@@ -231,14 +256,11 @@ def _to_overtaker(owned: _WorkloadPods) -> Overtaker:
 # Deleted since
 
 
-class _Binding(NamedTuple):
-    """A Pod's binding to a node, read from the log. `subject` is its gang, or else the Pod itself."""
+class _Candidate(NamedTuple):
+    """A Pod that a scheduler's decision names. `subject` is its gang, or else the Pod itself."""
 
-    position: int
-    at: int
     subject: str
-    pod: str
-    node: str
+    decision: PodBound | PodAssumed | PodPlaced
 
 
 def deleted_overtakers(
@@ -246,19 +268,25 @@ def deleted_overtakers(
 ) -> tuple[list[Occupants], bool]:
     """Return the deleted jobs that came later but started first, and whether there may be more."""
     read = _bindings_by_other_scheduler if cluster.state.is_observe_only else _bindings_by_ganger
-    starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
-    by_subject: dict[str, list[_Binding]] = {}
-    for start in starts:
-        if start.node in contention.nodes and start.subject != contention.entity:
-            by_subject.setdefault(start.subject, []).append(start)
-    found = (
-        _deleted_overtaker_usage(cluster.log, contention, subject, together)
-        for subject, together in islice(by_subject.items(), _MAX_DELETED)
+    candidates, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
+    by_subject: dict[str, dict[str, str]] = {}
+    for subject, decision in candidates:
+        if decision.node in contention.nodes and subject != contention.entity:
+            by_subject.setdefault(subject, {})[decision.uid] = decision.pod
+    newest = dict(islice(by_subject.items(), _MAX_DELETED))
+    lives = lives_of_pods(
+        cluster, (key for members in newest.values() for key in members.values()), wait.until
     )
-    return [each for each in found if each is not None], cut_off or len(by_subject) > _MAX_DELETED
+    overtakers = (
+        _deleted_overtaker_usage(
+            cluster.log, contention, subject, [lives[uid] for uid in members if uid in lives]
+        )
+        for subject, members in newest.items()
+    )
+    return list(filter(None, overtakers)), cut_off or len(by_subject) > _MAX_DELETED
 
 
-def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
+def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Candidate], bool]:
     """Return ganger's own Pod bindings after log position `after`, and whether the list is truncated.
 
     In the log, the bindings directly follow the event of their scheduling attempt.
@@ -281,12 +309,13 @@ def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[l
     for stored in log.events_at_positions(list(entities)):
         bound = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(bound, PodBound | PodAssumed):
-            entity = entities[stored.position]
-            starts.append(_Binding(stored.position, stored.at, entity, bound.pod, bound.node))
+            starts.append(_Candidate(entities[stored.position], bound))
     return starts[::-1], read == MAX_STARTS or len(entities) >= MAX_STARTS
 
 
-def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
+def _bindings_by_other_scheduler(
+    log: EventLog, wait: WaitInState, after: int
+) -> tuple[list[_Candidate], bool]:
     """Return another scheduler's bindings after position `after`, and whether the list is truncated."""
     starts = []
     read = 0
@@ -298,16 +327,19 @@ def _bindings_by_other_scheduler(log: EventLog, wait: WaitInState, after: int) -
         assert isinstance(placed, PodPlaced)
         subject = f"Pod/{placed.pod}" if placed.group is None else f"{POD_GROUP}/{placed.group}"
         if not wait.has_bound_pods_of(subject):
-            starts.append(_Binding(stored.position, stored.at, subject, placed.pod, placed.node))
+            starts.append(_Candidate(subject, placed))
     return starts, read == MAX_STARTS
 
 
 def _deleted_overtaker_usage(
-    log: EventLog, contention: Contention, subject: str, starts: Sequence[_Binding]
+    log: EventLog, contention: Contention, subject: str, lives: Sequence[PodLife]
 ) -> Occupants | None:
     """Sum a deleted job's use of the contested resource; None if zero, or if it did not overtake."""
-    first = starts[-1]
-    created = newest_event_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
+    starts = sorted((life.bound, life.position, life.key) for life in lives if life.bound is not None)
+    if not starts:
+        return None
+    started, added, key = starts[0]
+    created = newest_event_of(log, PodAdded.__name__, f"Pod/{key}", until=added)
     if created is None:
         return None
     manifest = manifest_in(EVENT_READER.decode_event(created.type, created.line))
@@ -321,8 +353,9 @@ def _deleted_overtaker_usage(
         manifest=created.position,
         priority=priority,
         pods=len(starts),
-        nodes=frozenset(start.node for start in starts),
+        nodes=frozenset(life.node for life in lives if life.bound is not None),
         amount=amount * len(starts),
         created=born,
-        started=first.at,
+        started=started,
+        members={life.uid: life.key for life in lives},
     )

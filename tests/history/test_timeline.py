@@ -310,3 +310,15 @@ def test_timeline_of_pod_scheduled_at_once_lists_no_blocking_jobs(live: Live) ->
 def test_timeline_of_unknown_object_raises_not_found(live: Live) -> None:
     with pytest.raises(NotFound, match='"none" not found'):
         build_timeline(live.cluster, about=(POD_GROUP, "default/none"))
+
+
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_holder_has_nodes_until_its_last_pod_leaves(sqlite_store: Store, order: tuple[int, int]) -> None:
+    live = Live(sqlite_store).apply(node("n1", gpu=8), node("n2", gpu=8), *gang("first", 2)).settle()
+    live.wait(10).apply(*gang("second", 2)).settle()
+    for index in order:
+        live.wait(100).delete(f"Pod/default/first-{index}", grace=0).settle()
+
+    (holder,) = build_timeline(live.cluster, about=(POD_GROUP, "default/second")).held
+
+    assert (holder.since, holder.until) == (at(0), at(210))

@@ -108,7 +108,7 @@ def _read_timeline(
         client = Client(server, settings.cluster)
         with explaining_unknown_namespace(client):
             return client.timeline(since, until, points=points, about=about, gpus=gpus)
-    from ganger.cli.named_objects import find_object
+    from ganger.cli.named_objects import find_object, job_without_gang
     from ganger.cli.source.backends import open_for_reading
     from ganger.history.timeline import build_timeline
     from ganger.report.gpu_time_series import add_gpu_counts_to_timeline
@@ -118,8 +118,9 @@ def _read_timeline(
         last = parse_moment_option(cluster, until, "--until/--to")
         only = options.is_option_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
+        job = job_without_gang(cluster, words, found, last and last.position) if found else None
         return add_gpu_counts_to_timeline(
-            cluster, build_timeline(cluster, first, last, points=points, about=found), is_asked=gpus
+            cluster, build_timeline(cluster, first, last, points=points, about=found, job=job), is_asked=gpus
         )
 
 

@@ -11,7 +11,8 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
 from ganger.domain.kube.wording import count_noun, format_gpus
-from ganger.history.node_users import SCHEDULED, AttemptInTime, NodesHeld
+from ganger.history.attempts import SCHEDULED, AttemptInTime
+from ganger.history.node_users import NodesHeld
 from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
 _MAX_CHART_COLUMNS: Final = 65
@@ -191,7 +192,8 @@ def _add_attempt_marks(page: TextLines, timeline: Timeline) -> None:
             marks[column] = "S" if each.outcome == SCHEDULED else "x"
     count = len(timeline.attempts) + timeline.more_attempts
     page.add_line(
-        (str(timeline.object), LABEL), f"  {count_noun(count, 'attempt')}: x not scheduled, S scheduled"
+        (str(timeline.job or timeline.object), LABEL),
+        f"  {count_noun(count, 'attempt')}: x not scheduled, S scheduled",
     )
     if len(timeline.moments) > 1:
         _add_chart_lines(page, "attempts", ["".join(marks)], "")

@@ -1,7 +1,7 @@
 """Deleted Pods and groups: what the log has of them, and when their deletion began."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice, takewhile
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from msgspec import UNSET
@@ -10,11 +10,19 @@ from msgspec.json import decode
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import ObjectGone, ObjectObserved, PodAdded, PodBound, PodPlaced, PodUpdated
+from ganger.domain.log.events import (
+    Event,
+    ObjectGone,
+    ObjectObserved,
+    PodAdded,
+    PodDeleted,
+    PodUpdated,
+)
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
-from ganger.history.history import event_ends_pod
+from ganger.domain.workloads.lives.pod_life import LifeStage
+from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.history.lives import descendant_group_events
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
@@ -28,7 +36,6 @@ _SAME_END_WINDOW_US: Final = 60 * SECOND
 """Members which end within this time end together."""
 
 _KINDS: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD)
-_BINDINGS: Final = (PodBound.__name__, PodPlaced.__name__)
 
 
 class DeletedObject(NamedTuple):
@@ -60,18 +67,29 @@ def find_deleted_by_name(
 
 def _read_deleted_object(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObject | None:
     """Read a deleted object from the log; None if it was not created up to position `until`."""
-    started = False
-    for stored in cluster.log.history(f"{kind.name}/{key}", until=until, newest_first=True):
-        started = started or stored.type in _BINDINGS
-        if stored.type != f"{kind.name}Added":
-            continue
-        metadata = cluster.manifests_at({stored.position})[stored.position]["metadata"]
-        added = EVENT_READER.decode_event(stored.type, stored.line).payload
-        if not isinstance(added, PodAdded):
-            return DeletedObject(kind, key, metadata, None, started)
-        known = added.group and _was_group_created(cluster.log, added.group, until)
-        return DeletedObject(kind, key, metadata, added.group if known else None, started or bool(added.node))
-    return None
+    events = _events_since_creation(cluster.log, kind, key, until)
+    if not events or events[0].type != f"{kind.name}Added":
+        return None
+    creation = events[0]
+    added = EVENT_READER.decode_event(creation.type, creation.line).payload
+    group = added.group if isinstance(added, PodAdded) else None
+    return DeletedObject(
+        kind,
+        key,
+        metadata=cluster.manifest_at(creation.position)["metadata"],
+        group=group if group and _was_group_created(cluster.log, group, until) else None,
+        started=any(life.bound is not None for _, life, _ in stages_after(cluster, decode_in_order(events))),
+    )
+
+
+def _events_since_creation(log: EventLog, kind: Kind, key: str, until: int) -> list[StoredEvent]:
+    """Return the events of the newest object with this key, the oldest first."""
+    events = []
+    for stored in log.history(f"{kind.name}/{key}", until=until, newest_first=True):
+        events.append(stored)
+        if stored.type == f"{kind.name}Added":
+            break
+    return events[::-1]
 
 
 def _was_group_created(log: EventLog, group: str, until: int) -> bool:
@@ -84,19 +102,29 @@ def position_before_deletion(cluster: Cluster, kind: Kind, key: str, last: int) 
 
     A Pod's deletion begins with its deletionTimestamp, and a group's when its members start to end.
     """
-    log = cluster.log
-    events = log.history(
-        f"{kind.name}/{key}", after=log.position_before_start(), until=last, newest_first=True
-    )
+    subject = f"{kind.name}/{key}"
+    events = set(_events_since_creation(cluster.log, kind, key, last))
+    oldest = max(cluster.log.position_before_start(), min((each.position - 1 for each in events), default=0))
     if kind is COMPOSITE_POD_GROUP:
-        below = descendant_group_events(cluster, f"{kind.name}/{key}", last)
-        events = iter(
-            sorted({*events, *(each for each in below if each.position > log.position_before_start())})[::-1]
-        )
-    begins = (f"{kind.name}Added", PodAdded.__name__, *_BINDINGS)
-    ends = list(filter(_ends_or_terminates_pod, takewhile(lambda stored: stored.type not in begins, events)))
-    together = (each for each in ends if kind is POD or ends[0].at - each.at <= _SAME_END_WINDOW_US)
+        events.update(descendant_group_events(cluster, subject, last))
+    ends = [each for each in _last_ends_of_pods(cluster, decode_in_order(events)) if each.position > oldest]
+    together = (each for each in ends if kind is POD or ends[-1].at - each.at <= _SAME_END_WINDOW_US)
     return min((each.position - 1 for each in together), default=last)
+
+
+def _last_ends_of_pods(cluster: Cluster, events: Sequence[Event]) -> list[Event]:
+    """Return the events that end or remove Pods, since a Pod was last created or came nearer to a start."""
+    ends: list[Event] = []
+    stages: dict[str, LifeStage] = {}
+    for event, life, stage in stages_after(cluster, events):
+        if stages.get(life.uid) is stage and not isinstance(event.payload, PodDeleted):
+            continue
+        stages[life.uid] = stage
+        if stage < LifeStage.LEAVING or event.position == life.position:
+            ends.clear()
+        else:
+            ends.append(event)
+    return ends
 
 
 def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
@@ -115,11 +143,6 @@ def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent
             return began
         began = stored
     return None
-
-
-def _ends_or_terminates_pod(stored: StoredEvent) -> bool:
-    payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-    return event_ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
 
 
 def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:

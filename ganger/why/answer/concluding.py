@@ -17,7 +17,7 @@ from ganger.why.answer.conclusions import Conclusions, VerdictComparison
 from ganger.why.answer.outlook import lasting_cause_first
 from ganger.why.answer.shown_stops import conclude_from_stops
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
-from ganger.why.answer.turn import wait_history_of_case
+from ganger.why.answer.turn import wait_history_of_case, with_failed_attempts
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.group_names import group_display_names
 from ganger.why.case.kueue.lookup import queued_workload
@@ -47,6 +47,7 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
             if has_nodes
             else case.cached(wait_history_of_case)
         )
+        wait = with_failed_attempts(case, wait)
     with_reported = with_reported_cause(case, findings)
     shown, prospect = shown_findings_and_prospect(case, findings)
     return Conclusions(

@@ -170,6 +170,7 @@ def build_explanation(
         # Its wait
         entity=analysis.entity,
         attempts=status.attempts,
+        failed_attempts=UNSET if wait.failed_attempts is None else wait.failed_attempts,
         attempt=status.attempt,
         lane=analysis.lane if status.is_queue_known else None,
         line=analysis.line if status.is_queue_known else None,

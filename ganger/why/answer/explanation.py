@@ -244,7 +244,9 @@ class Explanation(Brief, frozen=True, kw_only=True):
     """The queue state of `entity`: `active`, `backoff`, `unschedulable`, `gated` or `incomplete`. None if
     nothing waits, or if another scheduler keeps the queue."""
     attempts: int = 0
-    """How many times the object was tried."""
+    """How many times the object was tried, by its scheduler's own count."""
+    failed_attempts: int | UnsetType = UNSET
+    """The number of its rejections since `waiting_since`. Left out for a source without a history."""
     next_try: str | None = None
     """The earliest time of the next attempt, in RFC 3339. None if an event is needed first, or if the time is
     not known."""

@@ -11,8 +11,11 @@ from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration, format_duration_ceil
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
+from ganger.domain.workloads.read_scope import is_snapshot_without_history
+from ganger.history.attempts import count_failed_attempts
+from ganger.history.preemptors import preemptors_in
 from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -112,16 +115,15 @@ def wait_history_of_case(case: Case) -> WaitSummary:
     """Return since when the job's Pod or group waits, and which jobs have overtaken it."""
     if case.record is None:
         return WaitSummary()
-    wait = summarize_wait(case.cluster, case.state, case.record)
-    overtakers = (
-        each for each in wait.overtaken_by if not _has_preempted_job(case, each.workload, each.object)
-    )
-    return wait._replace(overtaken_by=tuple(overtakers))
+    return summarize_wait(case.cluster, case.state, case.record)
 
 
-def _has_preempted_job(case: Case, *subjects: str | None) -> bool:
-    """Return True if a job with one of these subjects preempted this job, which is no overtaking."""
-    return any(stop.preemptor and stop.preemptor in subjects for stop in case.stops.stops)
+def with_failed_attempts(case: Case, wait: WaitSummary) -> WaitSummary:
+    """Return `wait` with the number of its rejections, if the source has a history."""
+    if wait.since is None or is_snapshot_without_history(case.state):
+        return wait
+    count = count_failed_attempts(case.cluster, case.state, case.job, parse_rfc3339(wait.since))
+    return wait._replace(failed_attempts=count)
 
 
 def _describe_overtakers(case: Case, main: Finding) -> str:
@@ -132,6 +134,7 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
 
         workload, resource = queued.workload, scarcest_resource(queued) or ""
         flavors = queued.usable_flavors(workload)
+        preemptors = preemptors_in(case.stops.stops)
         count = sum(
             overtakes(
                 each.created_us, each.priority, since=workload.created_us, own_priority=workload.priority
@@ -140,7 +143,7 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
             if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
             if total_request(each.pod_sets, resource)
             if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
-            if not (case.stops.stops and _has_preempted_job(case, queued.job_of(key).subject))
+            if not (preemptors and queued.job_of(key).subject in preemptors)
         )
     else:
         wait = case.cached(wait_history_of_case)

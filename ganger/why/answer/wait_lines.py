@@ -1,11 +1,13 @@
 """The wait of an object in sentences: since when, which Pods use what it lacks, which came later and started
 first, and what it waits for."""
 
-from ganger.domain.describing.figures import Holder, Overtaker
+from msgspec import UNSET
+
+from ganger.domain.describing.figures import Holder, Overtaker, VerdictKind
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
-from ganger.domain.kube.wording import count_noun
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.why.answer.explanation import Explanation
 
 _MAX_USERS_SHOWN = 3
@@ -33,13 +35,21 @@ def _format_age(explanation: Explanation, time: str | None) -> str:
 
 
 def describe_wait_time_and_attempts(explanation: Explanation, *, exact: bool = True) -> str:
-    """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty without a known wait."""
+    """Return text like `since 2026-01-14T06:43:08Z (9d7h), 85 failed attempts`; empty without a wait."""
     if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
-    tried = count_noun(explanation.attempts, "attempt") if explanation.attempts else ""
-    return ", ".join(
-        filter(None, (format_time_since(explanation, explanation.waiting_since, exact=exact), tried))
-    )
+    since = format_time_since(explanation, explanation.waiting_since, exact=exact)
+    count, noun = count_attempts_of_wait(explanation)
+    tried = f"{count} {noun}" if count else ""
+    return ", ".join(filter(None, (since, tried)))
+
+
+def count_attempts_of_wait(explanation: Explanation) -> tuple[int, str]:
+    """Return a number and what it counts. Without a history, only the scheduler's own count is known."""
+    if (failed := explanation.failed_attempts) is not UNSET:
+        return failed, by_count(failed, "failed attempt", "failed attempts")
+    tried = 0 if explanation.verdict is VerdictKind.GATED else explanation.attempts
+    return tried, f"{by_count(tried, 'attempt', 'attempts')} by its scheduler's count"
 
 
 def resource_user_lines(explanation: Explanation, *, exact: bool) -> list[str]:

@@ -2,12 +2,11 @@
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
-from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
@@ -36,67 +35,139 @@ _LONGEST_REACTION_US: Final = 300 * SECOND
 """Changes within the first time end a wait together. Another scheduler retries a Pod within the second."""
 
 
+class _ItemText(NamedTuple):
+    """What an item says. `findings` is None for a step that has no cause to explain."""
+
+    lines: list[str]
+    findings: list[Finding] | None
+    details: str = ""
+
+
 def build_story_item(
     step: StoryStep, life: ObjectLife, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
 ) -> StoryItem:
-    times, subject = [step, *step.repeats], past.excerpt.ref.subject
-    runs = [run for each in times for run in each.runs]
-    shown = step.main_run if step.stage is not None else runs[0].merged_with(runs[1:])
-    words = past.titles.replace_kinds_in(
-        shown.describe(subject, audience.sees), audience.namespace, audience.sees
-    )
-    time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
-    stops = list(stop_lines(past.stops_of_step(step, life), shown, time, audience))
-    is_stop = shown.lifecycle_change is LifecycleChange.EVICTED or _reports_stopped_pod(
-        shown, past.stops_of(life)
-    )
-    has_findings = step.stage is not None or (shown.is_blocking_event and not is_stop and not step.is_late)
-    findings, details = past.findings_of_step(step) if has_findings else None, ""
-    if step.stage is not None:
-        cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
-        are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
-        for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, CHOSEN, GREW) else ():
-            rivals.merge(past.rivals_during(wait))
-        rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
+    writer = _ItemWriter(step, life, past, audience)
+    text = writer.describe_events() if step.stage is None else writer.describe_wait(on_rivals)
+    return writer.build_item(text)
+
+
+class _ItemWriter:
+    """Words a step together with its repeats. `_shown` is the run that stands for all their events."""
+
+    def __init__(self, step: StoryStep, life: ObjectLife, past: PastJob, audience: Audience) -> None:
+        self._step = step
+        self._life = life
+        self._past = past
+        self._audience = audience
+        self._rounds = [step, *step.repeats]
+        self._runs = [run for each in self._rounds for run in each.runs]
+        self._shown = self._runs[0].merged_with(self._runs[1:]) if step.stage is None else step.main_run
+        self._time = (past.is_snapshot and _creation_time(step)) or step.first_event.at
+        words = self._shown.describe(past.excerpt.ref.subject, audience.sees)
+        self._words = past.titles.replace_kinds_in(words, audience.namespace, audience.sees)
+
+    def describe_events(self) -> _ItemText:
+        """Describe a step that is no wait, and the waits without a rejection that follow it."""
+        repetition = _repetition_clause(self._shown, self._runs, len(self._rounds))
+        lines = [self._words + repetition, *self._stop_lines()]
+        findings = self._past.findings_of_step(self._step) if self._needs_cause() else None
+        unrefused = [wait for each in self._rounds for wait in each.unrefused]
+        if not unrefused:
+            return _ItemText(lines, findings)
+        clauses, wait_findings = _describe_waits_without_refusal(unrefused, self._past, self._audience)
+        return _ItemText([*lines, *clauses, *self._blame_lines()], findings or wait_findings)
+
+    def describe_wait(self, on_rivals: Callable[[Rivals], None]) -> _ItemText:
+        findings = self._past.findings_of_step(self._step)
+        cause = first_blocking_finding(findings)
+        rivals = self._find_rivals(cause)
         on_rivals(rivals)
-        details = _join_clauses(words, [audience.render(each) for each in rivals.clauses_naming_jobs()])
-        if cause is not None and cause.summary and (step.attempt_count or len(words) > _LONGEST_QUOTE):
-            words = ": ".join(filter(None, (shown.refusal_reason, audience.render(cause.summary))))
-        waited, *facts = _wait_lines(times, words, rivals, past, audience)
-        lines = [waited, *stops, *_blame_lines(past.blame_of_step(step, life), audience), *facts]
-    else:
-        lines = [words + _repetition_clause(shown, runs, len(times)), *stops]
-        if unrefused := [wait for each in times for wait in each.unrefused]:
-            clauses, main = _describe_waits_without_refusal(unrefused, past, audience)
-            lines, findings = [*lines, *clauses], findings or main
-            lines += _blame_lines(past.blame_of_step(step, life), audience)
-    return StoryItem(
-        position=step.first_event.position,
-        time=rfc3339_micro(time),
-        type=shown.first.type,
-        count=sum(len(run.payloads) for run in runs),
-        text=_join_clauses(lines[0], lines[1:]),
-        lines=tuple(lines) if lines[1:] else UNSET,
-        uid=life.uid,
-        message=shown.found.shapes[0].message
-        if step.attempt_count and shown.found and shown.found.shapes
-        else UNSET,
-        details=details or UNSET,
-        findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
-    )
+        waited, *facts = self._wait_lines(self._describe_cause(cause), rivals)
+        named_jobs = [self._audience.render(each) for each in rivals.clauses_naming_jobs()]
+        lines = [waited, *self._stop_lines(), *self._blame_lines(), *facts]
+        return _ItemText(lines, findings, details=_join_clauses(self._words, named_jobs))
+
+    def build_item(self, text: _ItemText) -> StoryItem:
+        first_line, *further_lines = text.lines
+        findings = tuple(render_finding(each, self._audience) for each in text.findings or ())
+        return StoryItem(
+            position=self._step.first_event.position,
+            time=rfc3339_micro(self._time),
+            type=self._shown.first.type,
+            count=sum(len(run.payloads) for run in self._runs),
+            text=_join_clauses(first_line, further_lines),
+            lines=tuple(text.lines) if further_lines else UNSET,
+            uid=self._life.uid,
+            message=self._message_about_nodes(),
+            details=text.details or UNSET,
+            findings=UNSET if text.findings is None else findings,
+        )
+
+    def _needs_cause(self) -> bool:
+        """Return True for a failure before the job's end. A stop has its cause in its own line."""
+        shown = self._shown
+        if self._step.is_late or shown.lifecycle_change is LifecycleChange.EVICTED:
+            return False
+        return shown.is_blocking_event and not _reports_stopped_pod(shown, self._past.stops_of(self._life))
+
+    def _find_rivals(self, cause: Finding | None) -> Rivals:
+        """Return the jobs in the way. If the cause is another, return only the changes before a start."""
+        are_in_the_way = cause is not None and _may_wait_for_other_jobs(cause)
+        if not are_in_the_way and self._step.ending not in (STARTED, CHOSEN, GREW):
+            return Rivals()
+        rivals = Rivals(is_cut_off=len(self._rounds) > MAX_MOMENTS)
+        for wait in self._rounds[:MAX_MOMENTS]:
+            rivals.merge(self._past.rivals_during(wait, self._life))
+        return rivals if are_in_the_way else Rivals(changes=rivals.changes)
+
+    def _describe_cause(self, cause: Finding | None) -> str:
+        """Return another program's words if they are short, and else the summary of the cause."""
+        is_short_quote = not self._step.attempt_count and len(self._words) <= _LONGEST_QUOTE
+        if is_short_quote or cause is None or not cause.summary:
+            return self._words
+        return ": ".join(filter(None, (self._shown.refusal_reason, self._audience.render(cause.summary))))
+
+    def _wait_lines(self, cause: str, rivals: Rivals) -> list[str]:
+        """Return `waited 6m49s: CAUSE` and further facts, for one wait or for several that are alike."""
+        at_least = "at least " if self._past.may_have_begun_earlier(self._step) else ""
+        waited = self._describe_length(at_least)
+        attempts = sum(self._past.failed_attempts_in(wait, self._life) for wait in self._rounds)
+        lines = [f"{waited}: {cause}" if waited else cause]
+        if attempts:
+            lines.append(at_least + count_noun(attempts, "failed attempt"))
+        lines += map(self._audience.render, rivals.summary_clauses())
+        if not self._step.repeats and (waited or attempts):
+            lines += map(self._audience.render, _describe_wait_end(self._step, rivals))
+        return lines
+
+    def _describe_length(self, at_least: str) -> str:
+        waits = self._rounds
+        ends = [self._past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
+        length = sum(end - wait.first_event.at for end, wait in zip(ends, waits, strict=True))
+        if self._step.repeats:
+            return f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in all"
+        return _waited_clause(length, has_ended=self._step.end is not None, at_least=at_least)
+
+    def _stop_lines(self) -> Iterator[str]:
+        stops = self._past.stops_of_step(self._step, self._life)
+        return stop_lines(stops, self._shown, self._time, self._audience)
+
+    def _blame_lines(self) -> Iterator[str]:
+        blame = self._past.blame_of_step(self._step, self._life)
+        for line in change_lines(render_changes(blame.changes, self._audience)):
+            yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
+        if blame.limits:
+            yield describe_search_limits(blame.limits)
+
+    def _message_about_nodes(self) -> str | UnsetType:
+        attempt = self._shown.found
+        return attempt.shapes[0].message if attempt and attempt.shapes else UNSET
 
 
 def _reports_stopped_pod(run: EventRun, stops: JobStops) -> bool:
     """Return True for the status of a Pod that failed in a stop, whose line already gives the cause."""
     name = run.objects[0][0].rpartition("/")[2]
     return run.reports_failed_pod and any(name in stop.pods for stop in stops.stops)
-
-
-def _blame_lines(blame: Blame, audience: Audience) -> Iterator[str]:
-    for line in change_lines(render_changes(blame.changes, audience)):
-        yield "changed " + line.describe(lambda time: f"at {truncate_to_seconds(time)}")
-    if blame.limits:
-        yield describe_search_limits(blame.limits)
 
 
 def _creation_time(step: StoryStep) -> int | None:
@@ -168,25 +239,6 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int) -> s
     if times == 1:
         return ""
     return f" ({count_noun(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)})"
-
-
-def _wait_lines(
-    waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience
-) -> list[str]:
-    """Return `waited 6m49s: CAUSE` and further facts, for one wait or for several that are alike."""
-    at_least = "at least " if past.may_have_begun_earlier(waits[0]) else ""
-    ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
-    length = sum(end - wait.first_event.at for end, wait in zip(ends, waits, strict=True))
-    attempts = sum(wait.attempt_count for wait in waits)
-    clauses = [at_least + count_noun(attempts, "failed attempt")] if attempts else []
-    clauses += map(audience.render, rivals.summary_clauses())
-    if len(waits) > 1:
-        waited = f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in all"
-    elif (
-        waited := _waited_clause(length, has_ended=waits[0].end is not None, at_least=at_least)
-    ) or attempts:
-        clauses += map(audience.render, _describe_wait_end(waits[0], rivals))
-    return [f"{waited}: {cause}" if waited else cause, *clauses]
 
 
 def _waited_clause(length: int, *, has_ended: bool, at_least: str = "") -> str:

@@ -2,8 +2,8 @@
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ObjectGone
+from ganger.history.attempts import SCHEDULED, attempts_of
 from ganger.history.excerpt import Excerpt
-from ganger.history.node_users import SCHEDULED, scheduling_attempts_in
 from ganger.history.timeline import GangTimeline, TimeWindow, chart_window_around_wait
 
 
@@ -12,8 +12,9 @@ def job_wait_chart_data(excerpt: Excerpt, possible: TimeWindow) -> GangTimeline:
 
     Raises NotFound.
     """
-    log, events = excerpt.cluster.log, list(excerpt.require_existing().events())
-    attempts, created = list(scheduling_attempts_in(events)), possible.clamp(events[0].at)
+    log = excerpt.cluster.log
+    attempts = attempts_of(excerpt.cluster, excerpt.ref)
+    created = possible.clamp(next(excerpt.events()).at)
     (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)
     if attempts and attempts[-1].outcome == SCHEDULED:
         end = parse_rfc3339(attempts[-1].time)

@@ -1,6 +1,7 @@
 """Looks up the past of a story: the causes at its moments, and the rivals of its waits."""
 
-from collections.abc import Hashable
+from collections import Counter, deque
+from collections.abc import Hashable, Iterable, Sequence
 from itertools import islice
 from typing import Final
 
@@ -18,7 +19,10 @@ from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
 from ganger.history.group_origins import GroupOrigins
+from ganger.history.history import MAX_PAUSE_US
 from ganger.history.lives import ObjectLife
+from ganger.history.logged_rejections import LoggedRejection, RejectionReader
+from ganger.history.preemptors import preemptors_in
 from ganger.history.stops import stops_of_job
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -85,6 +89,7 @@ class PastJob:
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
         self._followed: dict[ObjectLife, FollowedJob] = {}
+        self._failed_attempts: dict[ObjectLife, Counter[StoryStep]] = {}
         self._stops: dict[ObjectLife, JobStops] = {}
         self._stops_by_step: dict[ObjectLife, dict[StoryStep, list[NumberedStop]]] = {}
 
@@ -123,6 +128,19 @@ class PastJob:
             _, steps = self.runs_and_steps_of(life, after)
             self._stops_by_step[life] = stops_by_step(self.stops_of(life).stops, steps, after)
         return self._stops_by_step[life].get(step, [])
+
+    def failed_attempts_in(self, wait: StoryStep, life: ObjectLife) -> int:
+        """Count the rejections of a wait; 0 in a snapshot, which has only the last rejection."""
+        if self.is_snapshot:
+            return 0
+        if life not in self._failed_attempts:
+            excerpt = self.excerpt
+            after = excerpt.position_before_start
+            _, steps = self.runs_and_steps_of(life, after)
+            reader = RejectionReader(excerpt.cluster)
+            rejections = reader.read_containing(life.events, after, excerpt.last_position, newest_first=False)
+            self._failed_attempts[life] = _count_by_wait(rejections, steps)
+        return self._failed_attempts[life][wait]
 
     def runs_and_steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
         excerpt, events = self.excerpt, [each for each in life.events if each.position > after]
@@ -262,7 +280,7 @@ class PastJob:
         is_first = any(steps[0] is wait for _, steps in self._steps.values() if steps)
         return wait.first_event.position <= self.first_state or (is_continued and is_first)
 
-    def rivals_during(self, wait: StoryStep) -> Rivals:
+    def rivals_during(self, wait: StoryStep, life: ObjectLife) -> Rivals:
         until = (self.excerpt.last_position, self.excerpt.end_time)
         until = until if wait.end is None else (wait.end.position - 1, wait.end.at)
         begin = min(max(wait.runs[0].settled, until[0] - MAX_FOLLOWED_EVENTS, self.first_state), until[0])
@@ -272,7 +290,30 @@ class PastJob:
         until = (max(until[0], case.state.position), until[1])
         rivals = _RIVAL_FINDERS[wait.stage](case, case.state.at if is_cut_off else wait.first_event.at, until)
         rivals.is_cut_off |= is_cut_off or self.may_have_begun_earlier(wait)
+        earlier_stops = (stop for stop in self.stops_of(life).stops if stop.at <= until[1])
+        rivals.exclude_from_overtakers(preemptors_in(earlier_stops))
         return rivals
+
+
+def _count_by_wait(rejections: Iterable[LoggedRejection], steps: Sequence[StoryStep]) -> Counter[StoryStep]:
+    """Count each rejection for the first wait that has not ended before it.
+
+    A wait can begin just after its first rejection: with a member's own verdict, or once its cause is clear.
+    The last wait also has the rejections just after its end, since the Pods of a deleted job outlive it.
+    """
+    every = (each for step in steps for each in (step, *step.repeats) if each.stage is not None)
+    waits = deque(sorted(every, key=lambda wait: wait.first_event.position))
+    counts = Counter[StoryStep]()
+    if not waits:
+        return counts
+    wait = waits.popleft()
+    for rejection in rejections:
+        while waits and wait.end is not None and wait.end.position <= rejection.position:
+            wait = waits.popleft()
+        end = rejection.at if wait.end is None else wait.end.at
+        if wait.first_event.at - MAX_PAUSE_US <= rejection.at <= end + MAX_PAUSE_US:
+            counts[wait] += 1
+    return counts
 
 
 def _search_for_changes(case: Case, findings: list[Finding]) -> Blame:

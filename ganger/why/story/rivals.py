@@ -3,7 +3,7 @@
 The room is the scarcest resource on the nodes that the job could use, or else the quota of its cohort.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
@@ -20,16 +20,17 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.quota.objects import QuotaNode
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.wait import DAEMON_SET
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.outlook.competing_jobs import scarcest_resource
-from ganger.why.story.event_runs import changed_pod_key
 from ganger.why.trial.dry_run_scheduler import queue_entity_of
 from ganger.worker.cluster import Cluster
 
@@ -97,6 +98,13 @@ class Rivals:
         self.changes += other.changes
         self.is_cut_off |= other.is_cut_off
 
+    def exclude_from_overtakers(self, preemptors: Container[str]) -> None:
+        """Drop the `preemptors`. A single Pod preempts by priority, so one that overtook is a namesake."""
+        for job, uid in list(self.overtakers):
+            is_single_pod = bool(uid) and job.startswith("Pod/")
+            if job in preemptors and not is_single_pod:
+                del self.overtakers[job, uid]
+
     def summary_clauses(self) -> Iterator[Phrase]:
         """Yield how many later jobs started first, and which job had the room longest, by GPU-hours."""
         at_least = "at least " if self.is_cut_off else ""
@@ -129,45 +137,74 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     first = _contended_resource_and_nodes(case)
     if first is None:
         return Rivals()
-    uses: list[_CapacityUse] = []
-    open_uses: dict[str, _CapacityUse] = {}
-    manifests: dict[str, int] = {}
+    users = _NodeUsers(state, first, since)
     changes: list[RoomChange] = []
-
-    def track_use(key: str, pod: Pod | None, *, is_new: bool) -> None:
-        amount = 0 if pod is None or pod.terminal else pod.spec.shape.requested(first.resource)
-        if pod is None or pod.node is None or not amount:
-            if key in open_uses:
-                open_uses.pop(key).end = state.position, state.at
-        elif key not in open_uses:
-            job = pod.subject if pod.group is None else state.entity_name(pod)
-            is_later = is_new and first.is_overtaken_by(pod.created_us, pod.spec.priority)
-            uid = ((pod.group and state.group_of(job)) or pod).uid
-            uses.append(_CapacityUse(job, pod.node, amount, state.at if is_new else since, is_later, uid))
-            open_uses[key] = uses[-1]
-            manifests.setdefault(job, pod.manifest)
-
-    for key, pod in state.pods.items():
-        track_use(key, pod, is_new=False)
     own_manifest = next(state.pending_pods_of(state.queue.entities[first.entity])).manifest
     for stored in cluster.log.read(state.position, until[0]):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
-        if (named := changed_pod_key(event.payload)) is not None:
-            track_use(named, state.pods.get(named), is_new=True)
-        elif isinstance(event.payload, ev.NodeAdded | ev.Updated):
+        users.follow(event)
+        if isinstance(event.payload, ev.NodeAdded | ev.Updated):
             what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
             changes.append(RoomChange(event.position, event.at, ev.subjects_of_event(event.payload)[0], what))
     entity = state.queue.entities.get(first.entity)
     last = None if entity is None else find_contested_resource(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
-    uses = [each for each in uses if each.place in nodes and each.job != first.entity]
-    others, is_cut_off = _uses_by_owner(cluster, uses, manifests, own_manifest)
+    uses = [each for each in users.uses if each.place in nodes and each.job != first.entity]
+    others, is_cut_off = _uses_by_owner(cluster, uses, users.manifests, own_manifest)
     rivals = _rivals_from_uses(others, until[1], "freed room", first.resource)
     concerned = {first.entity, *(f"Node/{node}" for node in nodes)}
     rivals.changes += (each for each in changes if each.subject in concerned)
     rivals.is_cut_off = is_cut_off
     return rivals
+
+
+class _NodeUsers:
+    """Collects the uses of a contested resource from the time `since` on, while the caller folds `state`.
+
+    A Pod's life says when it had room, and the State what it requests. `manifests` has a position by job.
+    """
+
+    def __init__(self, state: State, contention: Contention, since: int) -> None:
+        self.uses: list[_CapacityUse] = []
+        self.manifests: dict[str, int] = {}
+        self._state = state
+        self._contention = contention
+        self._since = since
+        self._open_uses: dict[str, _CapacityUse] = {}
+        self._follower = PodFollower(state.observed)
+        for pod in state.pods.values():
+            if not pod.terminal and pod.spec.shape.requested(contention.resource):
+                life = self._follower.add_stored_pod(pod, state.at)
+                if life.has_room:
+                    self._begin_use(life, is_new=False)
+
+    def follow(self, event: ev.Event) -> None:
+        """Follow an event that the State already has."""
+        life = self._follower.apply(event)
+        if life is None:
+            return
+        is_open = life.uid in self._open_uses
+        if life.has_room and not is_open:
+            self._begin_use(life, is_new=True)
+        elif is_open and not life.has_room:
+            self._open_uses.pop(life.uid).end = event.position, life.left or event.at
+        if life.left is not None:
+            self._follower.forget(life)
+
+    def _begin_use(self, life: PodLife, *, is_new: bool) -> None:
+        state = self._state
+        pod = state.pods[life.key]
+        amount = pod.spec.shape.requested(self._contention.resource)
+        if not amount:
+            return
+        job = pod.subject if pod.group is None else state.entity_name(pod)
+        since = max(life.assigned or 0, self._since) if is_new else self._since
+        is_later = is_new and self._contention.is_overtaken_by(pod.created_us, pod.spec.priority)
+        uid = ((pod.group and state.group_of(job)) or pod).uid
+        use = self._open_uses[life.uid] = _CapacityUse(job, life.node, amount, since, is_later, uid)
+        self.uses.append(use)
+        self.manifests.setdefault(job, pod.manifest)
 
 
 def _uses_by_owner(
@@ -252,7 +289,7 @@ def _admitting_cluster_queue(workload: Any) -> str:
 
 
 def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str, resource: str) -> Rivals:
-    """Sum capacity uses, sorted by start, into Rivals. A use that has not ended counts until `end`."""
+    """Sum capacity uses into Rivals. A use that has not ended counts until `end`."""
     by_job: dict[str, list[_CapacityUse]] = {}
     for each in uses:
         by_job.setdefault(each.job, []).append(each)
@@ -269,7 +306,7 @@ def _rivals_from_uses(uses: Iterable[_CapacityUse], end: int, freeing: str, reso
 def _covered_duration(uses: Sequence[_CapacityUse], end: int) -> int:
     """Return the total length of the periods of use, counting overlaps once."""
     length = reached = 0
-    for each in uses:
+    for each in sorted(uses, key=lambda use: use.since):
         until = end if each.end is None else each.end[1]
         length += max(until - max(each.since, reached), 0)
         reached = max(reached, until)

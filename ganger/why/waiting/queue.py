@@ -32,22 +32,28 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
         from ganger.why.waiting.observed_queue import with_jobs_and_order_of_kueue
 
         listing = with_jobs_and_order_of_kueue(cluster, state, now, listing)
-    return with_blockers_and_overtakers(state, listing) if wide else listing
+    return with_blockers_and_overtakers(cluster, state, listing) if wide else listing
 
 
-def with_blockers_and_overtakers(state: State, listing: QueueListing) -> QueueListing:
+def with_blockers_and_overtakers(cluster: Cluster, state: State, listing: QueueListing) -> QueueListing:
     """Add to the first queue rows the jobs that use the needed capacity, and those that overtook them."""
     first, rest = listing.waiters[:MAX_WIDE_ENTITIES], listing.waiters[MAX_WIDE_ENTITIES:]
-    return replace(listing, waiters=(*(_row_with_blocking_jobs(state, each) for each in first), *rest))
+    return replace(
+        listing, waiters=(*(_row_with_blocking_jobs(cluster, state, each) for each in first), *rest)
+    )
 
 
-def _row_with_blocking_jobs(state: State, waiter: QueuedEntity) -> QueuedEntity:
+def _row_with_blocking_jobs(cluster: Cluster, state: State, waiter: QueuedEntity) -> QueuedEntity:
+    from ganger.history.wait import without_preemptors  # it loads the readers of jobs
+
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else find_contested_resource(state, entity)
-    if contention is None:
+    if entity is None or contention is None:
         return replace(waiter, held_by=(), overtaken_by=())
+    later = younger_jobs_started_first(state, contention)
+    overtakers = without_preemptors(cluster, state, next(state.pending_pods_of(entity)), later)
     return replace(
         waiter,
         held_by=tuple(each.subject for each in users_of_contested_resource(state, contention)),
-        overtaken_by=tuple(each.subject for each in younger_jobs_started_first(state, contention)),
+        overtaken_by=tuple(each.subject for each in overtakers),
     )

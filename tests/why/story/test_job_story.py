@@ -14,7 +14,7 @@ from support.objects.build import node, pod
 from support.objects.job_objects import TEMPLATE, batch_job, owned
 from support.questions.asking import report
 from support.questions.creating import thing
-from support.running.observed import added, observed, refused
+from support.running.observed import added, observed, recorded, refused
 
 NO_GPU = "0/1 nodes are available: 1 Insufficient nvidia.com/gpu."
 FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too long"}
@@ -77,7 +77,10 @@ def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
         ),
         ("2 Pods were created", None),
         (
-            f"default-scheduler says of Pod tune-0: Unschedulable: {NO_GPU} (the same for 1 other Pod)",
+            (
+                f"default-scheduler says of Pod tune-0: Unschedulable: {NO_GPU} (the same for 1 other Pod)"
+                "; 2 failed attempts; it started after Node large was added"
+            ),
             "scheduling",
         ),
         ("2 Pods were bound to large", None),
@@ -143,3 +146,30 @@ def test_job_history_excludes_unrelated_pod_with_similar_name(excerpt):
         "Job tune wants 2 Pods, suspended",
         "Job tune resumed",
     ]
+
+
+@pytest.mark.slow
+def test_wait_has_the_size_of_the_job_before_all_its_pods_exist(tmp_path):
+    template = {"spec": pod("template", gpu=8)["spec"]}
+    job = batch_job(template=template, parallelism=4, completions=4, completionMode="Indexed")
+    pods = [owned(thing("Pod", f"train-{index}", **template), job) for index in range(3)]
+    for index, each in enumerate(pods):
+        each["metadata"]["labels"] = {"batch.kubernetes.io/job-completion-index": str(index)}
+    for each, name in zip(pods, ("n0", "n1"), strict=False):
+        each["spec"] = each["spec"] | {"nodeName": name}
+    changes = added(node("n0", gpu=8), node("n1", gpu=8), job, *pods[:2], refused(pods[2], NO_GPU))
+    with observed(tmp_path, changes) as cluster:
+        wait = build_story_page(Excerpt(cluster, Ref("Job", "team", "train"))).items[-1]
+    assert "needs 4 nodes" in wait.findings[0].summary
+
+
+@pytest.mark.slow
+def test_preemptor_of_equal_priority_is_in_the_way_but_does_not_overtake(tmp_path):
+    changes = recorded("kueue/preempted")
+    for change in changes:
+        if change["object"]["kind"] in ("Workload", "Pod"):
+            change["object"]["spec"]["priority"] = 0
+    rivals = []
+    with observed(tmp_path, changes) as cluster:
+        build_story_page(Excerpt(cluster, Ref("Job", "default", "batch")), on_rivals=rivals.append)
+    assert rivals[-1].blockers_and_overtakers() == (["Job/default/urgent"], [])
