@@ -7,10 +7,11 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from ganger.domain.describing.stop_words import count_by_cause
-from ganger.domain.findings.stops import JobStops, Stop
+from ganger.domain.findings.stops import JobStops, Stop, StopDetail
 from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
-from ganger.domain.workloads.lives.runs import Activity
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
+from ganger.domain.workloads.lives.runs import Activity, Period
 from ganger.domain.workloads.stops.merging import SLOW_END_US, merge_signs
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.rows import DatedStop, JobRow
@@ -29,14 +30,25 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
         later = tuple(stop for stop in merged.stops if stop.at > after)
         merged = replace(merged, stops=later, undated=())
     life = job.whole_life(merged.stops)
+    shuffles = [stop.at for stop in merged.stops if stop.detail == StopDetail.SHUFFLE]
     waits = life.waits_after_stops()
     return replace(
         row,
-        stage=JobState.RUNNING if life.periods[-1].activity is Activity.RUNS else row.stage,
+        stage=_stage_after_stops(row.stage, life.periods[-1]),
+        preempted=tuple(
+            at for at in row.preempted if all(abs(at - each) > LOG_DELAY_US for each in shuffles)
+        ),
         stops=tuple(sorted(count_by_cause(merged).items())),
         dated_stops=tuple(_with_lost_gpu_time(merged.stops, job.all_pods)),
         waits_after_stops=tuple((begin, None if end == LATEST else end) for begin, end in waits),
     )
+
+
+def _stage_after_stops(counted: JobState, present: Period) -> JobState:
+    """Correct the stage of the counts, in which a stopped Pod runs until it is gone."""
+    if present.activity is Activity.RUNS:
+        return JobState.RUNNING
+    return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted
 
 
 def _has_signs(job: TrackedJob) -> bool:

@@ -16,7 +16,7 @@ from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.report.rows import GpuPeriod
 
-WAITING: Final = slice(LifeStage.ON_NODE)
+PLACED: Final = slice(LifeStage.ON_NODE, LifeStage.OVER)
 WANTED: Final = slice(LifeStage.LEAVING)
 UNFINISHED: Final = slice(LifeStage.SUCCEEDED)
 WITH_ROOM: Final = slice(LifeStage.ASSUMED, LifeStage.SUCCEEDED)
@@ -107,7 +107,7 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
         pod.stage = life.stage
         pod.was_bound = life.bound is not None
         pod.has_run = life.started is not None
-        pod.runs = life.has_succeeded or (pod.has_run and life.ended is None and not life.is_failing)
+        pod.runs = life.has_succeeded or (pod.has_run and life.has_room and not life.is_failing)
         if life.ended is not None and pod.lacks_end_time:
             self.undated = True
         self._count(pod, 1)

@@ -116,8 +116,9 @@ def build_report(
     notes = [*_window_coverage_notes(projection, since, until, older), *projection.notes]
     notes += _inexact_gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
     if without_past and (by == "job" or total.without_past or before_unknown_start):
+        before = "" if projection.is_snapshot else f" before {rfc3339(projection.begin)}"
         notes.append(
-            f"The past of {count_noun(without_past, 'job')} before {rfc3339(projection.begin)} is missing, "
+            f"The past of {count_noun(without_past, 'job')}{before} is missing, "
             'so a first start can be unknown, and some figures are only "at least" (>=).'
         )
     if without_past and by != "namespace":

@@ -142,7 +142,7 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def lifecycle(self) -> JobLifecycle:
-        ended = self.given_up or self.ended
+        ended = min(filter(None, (self.given_up, self.ended)), default=None)
         return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, ended)
 
     @property

@@ -148,7 +148,8 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     wait_after_stops_hours: float = 0.0
     """The hours that jobs which had started waited to run again after a stop. No other wait includes them."""
     at_least: bool = False
-    """True (1 in CSV) if a job's past was pruned or not exported. The waits, preemptions, stops and jobs
+    """True (1 in CSV) if a job's past was pruned, not exported, or is not in a dump.
+    The waits, preemptions, stops and jobs
     that have not started are then lower bounds. The parts of the waits, and a job's GPUs, model and
     creation time, are estimates."""
     has_started: bool | UnsetType | None = UNSET

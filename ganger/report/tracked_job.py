@@ -29,7 +29,7 @@ from ganger.domain.workloads.lives.demand import (
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
-from ganger.report.pod_gpus import ALL_STAGES, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
+from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
 
 _SAME_PREEMPTION_US: Final = 60 * SECOND
@@ -50,7 +50,7 @@ class JobGpuHistory(msgspec.Struct, array_like=True, gc=False):
     def add_pod_gpu_periods(self, pod: TrackedPod) -> None:
         for period in pod.gpu_usage_periods():
             _append_or_merge_period(self.allocated, period)
-            if (pod.life.preempted is not None or pod.lost_quota) and pod.released is not None:
+            if (pod.life.was_preempted or pod.lost_quota) and pod.released is not None:
                 _append_or_merge_period(self.lost, period)
         if pod.life.node and pod.gpus.unknown:
             self.unknown = tuple(sorted({*self.unknown, *pod.gpus.unknown}))
@@ -205,6 +205,13 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         lives = [pod.life for pod in self.pods.values()]
         return are_first_pods(lives, top.created, demand_of(self.parts.values(), 0).wanted)
 
+    def may_have_run_unseen(self) -> bool:
+        """Whether a failed job of a dump shows traces of a run. Its controller has deleted its other Pods."""
+        if self.life.started is not None or self.over is None:
+            return False
+        lives = [pod.life for pod in self.pods.values()]
+        return bool(lives or self.signs or self.unseen_pods) and all(each.started for each in lives)
+
     def owner_job_end_time(self, pod: TrackedPod) -> int:
         """Return when the Pod's Job ended, else LATEST. Needed for old logs, which lack Pod end times."""
         namespace = self.subject.split("/")[1]
@@ -315,7 +322,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             life.ended = ended
             return
         needed = demand.needs or counts.pods_in(WANTED)
-        placed = counts.pods[LifeStage.ON_NODE] + counts.pods[LifeStage.SUCCEEDED] + self.deleted_successes
+        placed = counts.pods_in(PLACED) + self.deleted_successes
         stage = job_state_of(needed, placed, counts.running + self.deleted_successes, is_gated=is_held)
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
         life.move_to(min(stage, JobState(reached)), self.changed)  # only `job_life` dates a first step

@@ -144,8 +144,7 @@ class TrackedPods:
             job.cap_pod_end_times_at_job_end((tracked,))
             job.accounts.record_if_preempted(tracked)
         if counted != (tracked.stage, tracked.has_run, tracked.runs):
-            changed = life.assigned if life.has_room else life.left
-            self._filing.mark_job_changed(job, changed or self.seen.at)
+            self._filing.mark_job_changed(job, life.left or life.assigned or self.seen.at)
         return tracked
 
     def recount_gpus(self, key: str) -> None:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fractions
 from ganger.domain.job_life import JobState, min_pods_of_tree
@@ -142,6 +143,8 @@ class JobTracker:
         if not self._counts_stops:
             return row
         is_watched = bool(self._pods.seen.slack)
+        if not is_watched and job.may_have_run_unseen():
+            row = replace(row, missing_past=MissingPast(state.at, may_have_run=True))
         if is_watched and job.missing_past is not None:
             # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
             return with_stops(row, job, is_complete=True, after=job.missing_past.until)

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.stops import FAILURES, StopSign
+from ganger.domain.findings.stops import FAILURES, StopDetail, StopSign
 from ganger.domain.kube.times import SECOND
 
 LOG_DELAY_US: Final = 2 * SECOND
@@ -115,6 +115,11 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     @property
     def is_down(self) -> bool:
         return len(self.outages) % 2 == 1
+
+    @property
+    def was_preempted(self) -> bool:
+        """Volcano sets the condition of a preemption also when it evicts a Pod for no other job."""
+        return self.preempted is not None and all(each.detail != StopDetail.SHUFFLE for each in self.signs)
 
     @property
     def has_room(self) -> bool:
