@@ -7,17 +7,19 @@ preempted member runs as long as its successor, since a run makes its own victim
 """
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from heapq import heappop, heappush
+from itertools import pairwise
 from statistics import median_low
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import filter_gpu_resources
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
+from ganger.domain.workloads.lives.members import members_of
+from ganger.domain.workloads.lives.pod_life import PodLife
 from ganger.plan.load import LoadGroup, LoadJob, LoadPods, TemplateIndex
 from ganger.report.rows import JobRow
 
@@ -30,37 +32,30 @@ OMITTED_POD_FIELDS: Final = (
     "workloadRef",
 )
 SEEN_LATE: Final = 5 * SECOND
-"""The delay after its creationTimestamp (whole seconds) from which a Pod counts as found late by a list."""
+"""The delay after its creationTimestamp (whole seconds) from which an object counts as found late."""
+CLAIM_DEVICES: Final = "claim devices"
+INCOMPLETE: Final = "never had all their Pods, or kept their gates"
+"""Reasons why jobs are left out of a load."""
 _DEFAULT_RUN_TIME_S: Final = 3600
 
 
 @dataclass(eq=False, slots=True)
-class ObservedPodLife:
-    """The lifetime of one recorded Pod. `template` is None if the Pod cannot be simulated.
+class RecordedPod:
+    """What a load needs of a Pod beside its `life`. `template` is None if the Pod cannot be simulated."""
 
-    `ready_us` is when it first existed without scheduling gates, or its start time if it already had a node
-    when first seen (`was_found`). `group` stays set when a terminating Pod leaves its gang. For a leader Pod,
-    `leads_in` is the topology key that its followers must share.
-    """
-
-    pod: objects.Pod
+    life: PodLife
+    stored: objects.Pod
     template: int | None
-    daemon: str | None
+    was_found: bool = False
+    """Whether it already had a node when it was first seen."""
+    daemon: str | None = None
     """Of a Pod that comes with a node: the key of its DaemonSet, or its own."""
-    was_found: bool
-    ready_us: int = LATEST
-    bound_us: int | None = None
-    leaves_us: int = LATEST
-    """When it began to terminate, or ended."""
-    ended_us: int | None = None
-    has_succeeded: bool = False
-    was_preempted: bool = False
     job: str | None = None
     """The id of its row."""
-    group: str | None = None
     groups: tuple[tuple[objects.Group, int], ...] = ()
     """From the root to its PodGroup, with their templates, as they were when it was bound or last waited."""
     leads_in: str | None = None
+    """Of a leader: the topology key that its followers must share."""
     limit_s: int | None = None
     """The shortest of its deadlines, also of its Job and its Workload, which a run does not have."""
     ends: bool = True
@@ -68,62 +63,74 @@ class ObservedPodLife:
     """Whether an eviction from its queue ended it, so that its run time is not known."""
 
     @property
-    def is_cut_short(self) -> bool:
-        return self.is_cut or self.was_preempted
+    def arrives_us(self) -> int:
+        """When a run gets the Pod; LATEST if it has kept its gates."""
+        at = self.life.bound if self.was_found else self.life.ungated
+        return LATEST if at is None else at
+
+
+class _Member(NamedTuple):
+    """Recorded Pods that a run simulates as one Pod: the first, and its replacements."""
+
+    pods: list[RecordedPod]
+    works_from: int
+    """Until then it has only waited on its node for the other members."""
+
+    @property
+    def first(self) -> RecordedPod:
+        return self.pods[0]
+
+    def start_of(self, pod: RecordedPod) -> int | None:
+        bound = pod.life.bound
+        return bound if bound is None or pod.was_found else max(bound, self.works_from)
+
+    def measured_run_time(self) -> int | None:
+        """Return the time from its last new start to its end; None if the log lacks either."""
+        start = self.start_of(self.first)
+        for pod, replacement in pairwise(self.pods):
+            if pod.life.is_victim:
+                start = self.start_of(replacement)
+        end = self.pods[-1].life.over
+        if start is None or end is None or self.first.is_cut:
+            return None
+        return max(end - start, 0)
 
 
 class RecordedJobs:
-    """Builds jobs to simulate from a log between `begin` and `end`. `lives` are all the jobs' Pods."""
+    """Builds jobs to simulate from a log between `begin` and `end`. `pods` are all the jobs' Pods."""
 
-    def __init__(
-        self, lives: Iterable[ObservedPodLife], templates: TemplateIndex, begin: int, end: int
-    ) -> None:
+    def __init__(self, pods: Iterable[RecordedPod], templates: TemplateIndex, begin: int, end: int) -> None:
         self._templates, self.begin, self._end = templates, begin, end
         self.has_estimates = False
         """Whether the run time of a built job had to be estimated."""
         times: dict[object, list[int]] = {}
-        for life in lives:
-            if life.bound_us is not None and life.ended_us is not None and not life.is_cut_short:
-                for like in _similar_pod_keys(life):
-                    times.setdefault(like, []).append(life.ended_us - life.bound_us)
+        for pod in pods:
+            life = pod.life
+            if life.bound is not None and life.left is not None and not (pod.is_cut or life.is_victim):
+                for like in _similar_pod_keys(pod):
+                    times.setdefault(like, []).append(max(life.left - life.bound, 0))
         self._medians = {like: median_low(each) for like, each in times.items()}
 
-    def build_job(self, row: JobRow, lives: list[ObservedPodLife]) -> LoadJob | None:
-        """Build a job to simulate from a report row; None if it never had enough ungated Pods."""
-        begin, needs = self.begin, row.needs
-        lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
-        if not lives:
+    def build_job(self, row: JobRow, pods: Iterable[RecordedPod], works_from: int = 0) -> LoadJob | None:
+        """Build a job to simulate from a report row; None if it never had enough ungated Pods.
+
+        A Pod's time on its node before `works_from` is no run time.
+        """
+        pods = sorted((each for each in pods if each.arrives_us < LATEST), key=lambda each: each.arrives_us)
+        if not pods:
             return None
-        # 1. When it could first be tried. Pods that are made only once another has its node do not count.
-        first_bound = min((each.bound_us for each in lives if each.bound_us is not None), default=LATEST)
-        first = [each.ready_us for each in lives[:needs]]
-        tried = max((each for each in first if each <= first_bound), default=first[0])
+        complete = max(_time_with_all_members(row, pods), self.begin)
+        everyone = [_Member(each, works_from) for each in _pods_by_member(row, pods, complete)]
+        members = [each for each in everyone if each.first.arrives_us <= complete]
+        later = everyone[len(members) :]
+        if len(members) < (row.needs if row.bound is None else 1):
+            return None
+        needs = self._needed_members(row, len(members))
+        groups = _JobGroups(members, later)
+        tried = _time_of_first_try(pods, row.needs, works_from)
         admitted = tried if row.admitted is None else row.admitted
         submitted = max(tried, admitted)
-
-        # 2. Its members. Pods that failed or were deleted before it had its nodes have been replaced.
-        complete = max(lives[-1].ready_us if row.bound is None else row.bound, first[-1], begin)
-        lives = [each for each in lives if not _was_abandoned_before_start(each, complete, row)]
-        members = [each for each in lives if each.ready_us <= complete]
-        if len(members) < (needs if row.bound is None else 1):
-            return None
-        later = _drop_replacement_pods(members, lives[len(members) :])
-        needs = 0 if row.bound is not None and row.bound < begin else min(needs, len(members))
-        if sum(each.was_found for each in members) < needs:
-            for life in members:  # if these ended before the others had nodes, a gang could never start
-                life.was_found = False
-
-        # 3. Its groups. A later Pod is in one only if that is a new gang: the members may have ended.
-        groups: dict[str, tuple[objects.Group, int]] = {}
-        roots = {each.groups[0][0].subject for each in members if each.groups}
-        for life in later:
-            if life.groups and life.groups[0][0].subject in roots:
-                life.groups = ()
-        for group, template in (each for life in (*members, *later) for each in life.groups):
-            groups.setdefault(group.subject, (group, template))
-        numbers = {subject: number for number, subject in enumerate(groups)}
-
-        waits_from = max(admitted, begin)  # no run can shorten the wait before the load begins
+        waits_from = max(admitted, self.begin)  # no run can shorten the wait before the load begins
         job = LoadJob(
             name=f"{row.kind}/{row.namespace}/{row.name}",
             namespace=row.namespace,
@@ -131,90 +138,149 @@ class RecordedJobs:
             created_us=row.created,
             submitted_us=submitted,
             delay_us=max(submitted - waits_from, 0),
-            pods=_merge_equal_pods(self._to_load_pods(each, numbers, 0) for each in members),
+            pods=_merge_equal_pods(self._first_pods(members, groups, needs)),
             needs=needs,
-            later=_merge_equal_pods(
-                self._to_load_pods(each, numbers, each.ready_us - complete) for each in later
-            ),
-            groups=tuple(
-                LoadGroup(
-                    template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.parent_key}"), group.uid
-                )
-                for group, template in groups.values()
-            ),
+            later=_merge_equal_pods(self._later_pods(later, groups, complete)),
+            groups=groups.to_load_groups(),
         )
-        if job.is_already_running:
-            return job
-        if row.bound is None:
-            return job if row.ended is None else replace(job, deleted_after_us=max(row.ended - submitted, 0))
-        return replace(job, waited_us=max(row.bound - waits_from, 0))
+        return _with_recorded_wait(job, row, waits_from)
 
-    def _to_load_pods(self, life: ObservedPodLife, numbers: dict[str, int], after_us: int) -> LoadPods:
-        template, run_us, is_measured = life.template, self._estimate_run_time(life), life.pod.run_us is None
+    def _needed_members(self, row: JobRow, members: int) -> int:
+        had_nodes_before = row.bound is not None and row.bound < self.begin
+        return 0 if had_nodes_before else min(row.needs, members)
+
+    def _first_pods(self, members: Sequence[_Member], groups: "_JobGroups", needs: int) -> Iterator[LoadPods]:
+        # Too few found members could end before the others have nodes, and then a gang could never start.
+        keeps_nodes = sum(each.first.was_found for each in members) >= needs
+        for member in members:
+            first = member.first
+            pods = self._to_load_pods(member, groups.number_of(first))
+            if keeps_nodes and first.was_found:
+                pods = replace(pods, node=first.life.node, started_us=first.life.bound)
+            yield pods
+
+    def _later_pods(
+        self, later: Iterable[_Member], groups: "_JobGroups", complete: int
+    ) -> Iterator[LoadPods]:
+        for member in later:
+            pods = self._to_load_pods(member, groups.number_of(member.first))
+            yield replace(pods, after_us=member.first.arrives_us - complete)
+
+    def _to_load_pods(self, member: _Member, group: int | None) -> LoadPods:
+        pod = member.first
+        template = pod.template
         assert template is not None
-        if (limit_s := life.limit_s) is not None:
-            if is_measured and life.bound_us and life.ended_us and run_us and not life.is_cut:
+        is_measured = pod.stored.run_us is None
+        run_us = member.measured_run_time() if is_measured else pod.stored.run_us
+        if (limit_s := pod.limit_s) is not None:
+            if is_measured and run_us:
                 # What it was seen to run is not cut short: that includes its stop, and its successors.
                 limit_s = max(limit_s, run_us // SECOND + 1)
             template = self._templates.index_of_copy_with_deadline(template, limit_s)
-        group = numbers[life.groups[-1][0].subject] if life.groups else None
-        node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
+        if run_us is None:
+            run_us = self._estimate_run_time(member)
         return LoadPods(
-            template, 1, run_us, group, node, since, is_measured, after_us, life.bound_us is not None
+            template, 1, run_us, group, is_measured=is_measured, had_node=pod.life.bound is not None
         )
 
-    def _estimate_run_time(self, life: ObservedPodLife) -> int | None:
-        """Return a Pod's run time in µs (if unknown, the median of similar Pods); None if it never ends."""
-        if life.pod.run_us is not None:
-            return life.pod.run_us
-        if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
-            return life.ended_us - life.bound_us
-        if not life.ends and (life.ended_us is None or life.is_cut):
+    def _estimate_run_time(self, member: _Member) -> int | None:
+        """Return the median run time of similar Pods, or more if it was seen; None if it never ends."""
+        pod = member.first
+        start = member.start_of(pod)
+        end = member.pods[-1].life.over
+        if not pod.ends and (end is None or pod.is_cut):
             return None
         self.has_estimates = True
-        known = (self._medians[each] for each in _similar_pod_keys(life) if each in self._medians)
+        known = (self._medians[each] for each in _similar_pod_keys(pod) if each in self._medians)
         usual = next(known, _DEFAULT_RUN_TIME_S * SECOND)
-        return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)
+        return usual if start is None else max(usual, (end or self._end) - start)
 
 
-def _similar_pod_keys(life: ObservedPodLife) -> tuple[object, ...]:
-    """Return keys for similar Pods, the closest first: same shape, same GPU requests, any Pod."""
-    shape = life.pod.spec.shape
-    return shape, filter_gpu_resources(shape.requests), None
+class _JobGroups:
+    """A job's groups. A later Pod is in a group only if that is a new gang: the members may have ended."""
+
+    def __init__(self, members: Sequence[_Member], later: Sequence[_Member]) -> None:
+        pods = [each.first for each in members if each.first.groups]
+        roots = set(map(_root_of, pods))
+        pods += (each.first for each in later if each.first.groups and _root_of(each.first) not in roots)
+        self._grouped_pods = set(pods)
+        self._groups: dict[str, tuple[objects.Group, int]] = {}
+        for pod in pods:
+            for group, template in pod.groups:
+                self._groups.setdefault(group.subject, (group, template))
+        self._numbers = {subject: number for number, subject in enumerate(self._groups)}
+
+    def number_of(self, pod: RecordedPod) -> int | None:
+        return self._numbers[pod.groups[-1][0].subject] if pod in self._grouped_pods else None
+
+    def to_load_groups(self) -> tuple[LoadGroup, ...]:
+        return tuple(
+            LoadGroup(
+                template, group.kind, self._numbers.get(f"{objects.COMPOSITE}/{group.parent_key}"), group.uid
+            )
+            for group, template in self._groups.values()
+        )
 
 
-def _was_abandoned_before_start(life: ObservedPodLife, complete: int, row: JobRow) -> bool:
-    if life.ended_us is None or life.has_succeeded or life.is_cut:
+def _root_of(pod: RecordedPod) -> str:
+    return pod.groups[0][0].subject
+
+
+def _time_with_all_members(row: JobRow, pods: Sequence[RecordedPod]) -> int:
+    if row.bound is None:
+        return pods[-1].arrives_us
+    return max(row.bound, pods[: row.needs][-1].arrives_us)
+
+
+def _time_of_first_try(pods: Sequence[RecordedPod], needs: int, works_from: int) -> int:
+    """Return when a job had its Pods. Pods that are made only once another Pod works do not count."""
+    first_bound = min((each.life.bound for each in pods if each.life.bound is not None), default=LATEST)
+    arrivals = [each.arrives_us for each in pods[:needs]]
+    return max((each for each in arrivals if each <= max(first_bound, works_from)), default=arrivals[0])
+
+
+def _pods_by_member(row: JobRow, pods: Sequence[RecordedPod], complete: int) -> list[list[RecordedPod]]:
+    """Return each Pod to simulate with the replacements that continue it, in the order of `pods`."""
+    kept = {pod.life.uid: pod for pod in pods if not _was_abandoned_before_start(pod, complete, row)}
+    members = {uid: [pod] for uid, pod in kept.items()}
+    if pods[-1].arrives_us <= complete:
+        return list(members.values())
+    for lives in members_of(pod.life for pod in pods):
+        member: list[RecordedPod] = []
+        for pod in (kept[life.uid] for life in lives if life.uid in kept):
+            if member and pod.arrives_us > complete and _runs_on_as(member[-1], pod):
+                member += members.pop(pod.life.uid)
+            else:
+                member = members[pod.life.uid]
+    return list(members.values())
+
+
+def _was_abandoned_before_start(pod: RecordedPod, complete: int, row: JobRow) -> bool:
+    life = pod.life
+    if life.over is None or life.has_succeeded or pod.is_cut:
         return False
-    return life.ended_us < complete or (life.bound_us is None and row.bound is not None)
+    return life.over < complete or (life.bound is None and row.bound is not None)
 
 
-def _drop_replacement_pods(
-    members: list[ObservedPodLife], later: list[ObservedPodLife]
-) -> list[ObservedPodLife]:
-    """Return the Pods in `later`, minus those that replace a preempted or ended Pod in `members`.
+def _runs_on_as(pod: RecordedPod, replacement: RecordedPod) -> bool:
+    """Return whether a run has one Pod for both. The retry of a single Pod has to find a node again."""
+    return pod.life.group == replacement.life.group and (bool(pod.groups) or pod.life.is_victim)
 
-    Updates each replaced Pod with the end time, or the run time, of its replacement.
-    """
-    leaving: dict[str | None, list[tuple[int, int]]] = {}
-    for number, member in enumerate(members):
-        if member.groups or member.was_preempted:
-            heappush(leaving.setdefault(member.group, []), (member.leaves_us, number))
-    others = []
-    for life in later:
-        if not (places := leaving.get(life.group)) or places[0][0] > life.ready_us:
-            others.append(life)
-            continue
-        member = members[number := heappop(places)[1]]
-        if member.was_preempted and member.bound_us is not None:
-            ran_us = None if life.bound_us is None or life.ended_us is None else life.ended_us - life.bound_us
-            member.ended_us = None if ran_us is None else member.bound_us + ran_us
-        else:
-            member.ended_us = life.ended_us
-        member.was_preempted = life.was_preempted
-        if member.groups or member.was_preempted:
-            heappush(places, (life.leaves_us, number))
-    return others
+
+def _with_recorded_wait(job: LoadJob, row: JobRow, waits_from: int) -> LoadJob:
+    if job.is_already_running:
+        return job
+    if row.bound is not None:
+        return replace(job, waited_us=max(row.bound - waits_from, 0))
+    if row.ended is not None:
+        return replace(job, deleted_after_us=max(row.ended - job.submitted_us, 0))
+    return job
+
+
+def _similar_pod_keys(pod: RecordedPod) -> tuple[object, ...]:
+    """Return keys for similar Pods, the closest first: same shape, same GPU requests, any Pod."""
+    shape = pod.stored.spec.shape
+    return shape, filter_gpu_resources(shape.requests), None
 
 
 def _merge_equal_pods(pods: Iterable[LoadPods]) -> tuple[LoadPods, ...]:

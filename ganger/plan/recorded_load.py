@@ -1,13 +1,13 @@
 """The load of a store: its nodes, Kueue's queues, and the jobs of `ganger report` with their Pods."""
 
 from collections import Counter
+from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.domain.kube.messages import PREEMPTION_REASONS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import is_safe_to_tolerate
@@ -28,12 +28,19 @@ from ganger.domain.state.stored_manifests import (
     parse_time_or,
 )
 from ganger.domain.state.totals import is_extended_resource
-from ganger.domain.workloads.lives.pod_life import SeenTime
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.times.moments import Moment
 from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
-from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
-from ganger.plan.recorded_workloads import RecordedWorkloads
+from ganger.plan.recorded_jobs import (
+    CLAIM_DEVICES,
+    INCOMPLETE,
+    OMITTED_POD_FIELDS,
+    SEEN_LATE,
+    RecordedJobs,
+    RecordedPod,
+)
+from ganger.plan.recorded_workloads import RecordedWorkload, RecordedWorkloads
+from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
@@ -61,13 +68,16 @@ class LoadBuilder:
     """Builds the nodes and jobs to simulate from log events. Jobs submitted after `until` are ignored."""
 
     def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
-        self._cluster, self._state, self._until = cluster, state, until
+        self._cluster, self._state = cluster, state
+        self._until = LATEST if until is None else until
         self._tracker, self._templates = JobTracker(cluster, state, counts_stops=False), TemplateIndex()
         self._group_templates: dict[int, int] = {}
-        self._lives: dict[str, ObservedPodLife] = {}
-        """Of the Pods that have not ended, by key."""
-        self.of_jobs: list[ObservedPodLife] = []
-        """Of all Pods but those that come with a node."""
+        self._active: dict[str, RecordedPod] = {}
+        """The Pods that have not ended, by key."""
+        self._waiting: set[RecordedPod] = set()
+        """The Pods whose template and groups can still change, since they have no node yet."""
+        self.of_jobs: list[RecordedPod] = []
+        """All Pods but those that come with a node."""
         self._complete: set[str] = set()
         """The uids of the root groups that have had their quorum."""
         self._nodes = RecordedNodes(state)
@@ -78,55 +88,45 @@ class LoadBuilder:
         alive = [pod for pod in state.pods.values() if not pod.terminal]
         manifests = cluster.manifests_at([pod.manifest for pod in alive])
         for pod in sorted(alive, key=lambda pod: pod.arrival):
-            self._add_pod(pod, manifests[pod.manifest], pod.queued_us)
+            self._add_pod(pod, manifests[pod.manifest])
 
     def apply_event(self, event: ev.Event) -> None:
         payload, state = event.payload, self._state
-        if isinstance(payload, ev.PodDeleted) and payload.key in self._lives:
-            self._refresh_pod_job_and_deadline(self._lives[payload.key])
+        if isinstance(payload, ev.PodDeleted) and payload.key in self._active:
+            self._refresh_pod_job_and_deadline(self._active[payload.key])
         self._tracker.fold_events((event,))
         self._queues.apply_event(payload)
         self._workloads.apply_event(payload)
         match payload:
             case ev.PodAdded() if not state.pods[payload.key].terminal:
-                self._add_pod(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
-            case ev.PodUpdated(key=key, times=times):  # it may have ended while nothing was recorded
-                self._update_pod_life(
-                    key,
-                    SeenTime(event.at).log_or_object_time(times.finished if times else None),
-                    payload.object,
-                )
+                self._add_pod(state.pods[payload.key], msgspec.json.decode(payload.object))
+            case ev.PodUpdated(key=key):
+                self._refresh_pod(key, payload.object)
             case (
                 ev.PodDeleted(key=key) | ev.PodBound(pod=key) | ev.PodPlaced(pod=key) | ev.PodEvicted(pod=key)
             ):
-                self._update_pod_life(key, event.at)
+                self._refresh_pod(key)
             case ev.Added() | ev.Updated() if (kind := ev.kind_of(payload)).endswith("PodGroup"):
                 for leaf in state.leaf_group_keys(kind, payload.key):
                     members = state.members_of(leaf)
                     for key in (*members.bound, *members.pending, *members.foreign):
-                        self._update_pod_life(key, event.at)
+                        self._refresh_pod(key)
             case ev.NodeAdded(key=key) | ev.NodeUpdated(key=key) | ev.NodeDeleted(key=key):
                 self._nodes.record_node_change(key)
             case _:
                 pass
 
-    def _add_pod(self, pod: objects.Pod, manifest: dict[str, Any], at: int) -> None:
-        owners = manifest["metadata"].get("ownerReferences") or ()
-        owner = next((each for each in owners if each.get("kind") in _DAEMON_OWNER_KINDS), None)
-        daemon = owner and (
-            f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
-        )
-        life = self._lives[pod.key] = ObservedPodLife(
-            pod, self._pod_template_number(pod, manifest), daemon, pod.node is not None
-        )
-        if daemon is None:
-            self.of_jobs.append(life)
-        self._has_volumes |= pod.spec.volumes is not None
-        if pod.node is not None:
-            life.ready_us = life.bound_us = at if pod.started_us is None else pod.started_us
-        elif not pod.spec.gates:
-            life.ready_us = pod.created_us if pod.created_us < at - SEEN_LATE else at
-        self._update_pod_life(pod.key, at)
+    def _add_pod(self, stored: objects.Pod, manifest: dict[str, Any]) -> None:
+        life = self._tracker.follower.present[stored.key]
+        template = self._pod_template_number(stored, manifest)
+        pod = RecordedPod(life, stored, template, life.bound is not None, _daemon_of(stored, manifest))
+        self._active[stored.key] = pod
+        if not pod.was_found:
+            self._waiting.add(pod)
+        if pod.daemon is None:
+            self.of_jobs.append(pod)
+        self._has_volumes |= stored.spec.volumes is not None
+        self._refresh_pod(stored.key)
 
     def _pod_template_number(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
         notes = (KAI_PREFERRED, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
@@ -136,59 +136,53 @@ class LoadBuilder:
             else self._templates.template_number_for(manifest, without=OMITTED_POD_FIELDS, notes=notes)
         )
 
-    def _update_pod_life(self, key: str, at: int, manifest: object = None) -> None:
-        life, pod = self._lives.get(key), self._state.pods.get(key)
-        if life is None:
+    def _refresh_pod(self, key: str, manifest: object = None) -> None:
+        """Look up a Pod's job, template and groups again after a change."""
+        pod = self._active.get(key)
+        if pod is None:
             return
-        self._refresh_pod_job_and_deadline(life)
-        if pod is None or pod.terminal or pod.deletion is not None:
-            life.leaves_us = min(life.leaves_us, at)
-        if pod is not None and not pod.terminal:  # an eviction can be called off
-            life.was_preempted = pod.disruption is not None and pod.disruption.reason in PREEMPTION_REASONS
-        if life.daemon is not None and life.template is not None and life.pod.node is not None:
-            self._nodes.record_daemon_pod(
-                life.pod.node, life.daemon, None if life.leaves_us < LATEST else life.template
-            )
-        if pod is None or pod.terminal:
-            life.ended_us = max(at, life.bound_us or 0)
-            life.has_succeeded = pod is not None and pod.phase == "Succeeded"
-            del self._lives[key]
+        life = pod.life
+        self._refresh_pod_job_and_deadline(pod)
+        if pod.daemon is not None and pod.template is not None and life.node:
+            self._nodes.record_daemon_pod(life.node, pod.daemon, pod.template if life.ended is None else None)
+        stored = self._state.pods.get(key)
+        if stored is None or stored.terminal:
+            del self._active[key]
             return
-        if life.bound_us is None and isinstance(manifest, msgspec.Raw):  # such as a selector from a queue
-            life.template = self._pod_template_number(pod, msgspec.json.decode(manifest))
-        life.pod = pod
-        if life.ready_us == LATEST and not pod.spec.gates:
-            life.ready_us = at
-        if pod.group is not None and (life.bound_us is None or not life.groups):
-            self._update_pod_groups(life, pod.group)
-        if life.bound_us is None and pod.bound_to is not None:
-            life.bound_us = at
-            self._pin_leader_to_domain(life, pod.bound_to)
+        pod.stored = stored
+        has_waited = pod in self._waiting
+        if has_waited and isinstance(manifest, msgspec.Raw):  # such as a selector from a queue
+            pod.template = self._pod_template_number(stored, msgspec.json.decode(manifest))
+        if stored.group is not None and (has_waited or not pod.groups):
+            self._update_pod_groups(pod, stored.group)
+        if has_waited and life.bound is not None:
+            self._waiting.remove(pod)
+            self._pin_leader_to_domain(pod, life.node)
 
-    def _refresh_pod_job_and_deadline(self, life: ObservedPodLife) -> None:
+    def _refresh_pod_job_and_deadline(self, pod: RecordedPod) -> None:
         """Look up a Pod's job and deadline again: objects arrive in any order, so they can change."""
-        life.job = self._tracker.row_id_of(life.pod) or life.job
-        life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
-        if life.pod.deletion is None:
-            life.ends = ends_by_itself(self._state, life.pod)
+        pod.job = self._tracker.row_id_of(pod.stored) or pod.job
+        pod.limit_s = max_run_seconds(self._state, pod.stored) or pod.limit_s
+        if pod.stored.deletion is None:
+            pod.ends = ends_by_itself(self._state, pod.stored)
 
-    def _update_pod_groups(self, life: ObservedPodLife, key: str) -> None:
-        life.group, chain = key, self._state.chain_to_root(key)
+    def _update_pod_groups(self, pod: RecordedPod, key: str) -> None:
+        chain = self._state.chain_to_root(key)
         if chain.root is not None:
-            life.groups = tuple((each, self._group_template_number(each)) for each in reversed(chain.groups))
+            pod.groups = tuple((each, self._group_template_number(each)) for each in reversed(chain.groups))
             if self._state.forest.has_quorum(root := chain.groups[-1]):
                 self._complete.add(root.uid)
-            if (followers := chain.groups[0].followers_of(life.pod)) is not None:
-                life.leads_in = followers.topology_key
+            if (followers := chain.groups[0].followers_of(pod.stored)) is not None:
+                pod.leads_in = followers.topology_key
 
-    def _pin_leader_to_domain(self, life: ObservedPodLife, node: str) -> None:
+    def _pin_leader_to_domain(self, pod: RecordedPod, node: str) -> None:
         """Make a leader select its node's topology domain, since its followers select that domain."""
-        key, nodes = life.leads_in, self._state.nodes
+        key, nodes = pod.leads_in, self._state.nodes
         if key is not None and node in nodes and (domain := nodes.facts(node).labels.get(key)) is not None:
-            manifest = self._cluster.manifest_at(life.pod.manifest)
+            manifest = self._cluster.manifest_at(pod.stored.manifest)
             selector = {**(manifest["spec"].get("nodeSelector") or {}), key: domain}
             spec = {**manifest["spec"], "nodeSelector": selector}
-            life.template = self._pod_template_number(life.pod, {**manifest, "spec": spec})
+            pod.template = self._pod_template_number(pod.stored, {**manifest, "spec": spec})
             self._has_domains = True
 
     def _group_template_number(self, group: objects.Group) -> int:
@@ -201,12 +195,12 @@ class LoadBuilder:
         return self._group_templates[group.manifest]
 
     def build_load(self, begin: int) -> Load:
-        for life in self._lives.values():
-            self._refresh_pod_job_and_deadline(life)
+        for pod in self._active.values():
+            self._refresh_pod_job_and_deadline(pod)
         jobs, left_out, without_gpus = self._build_jobs(begin)
         # After the window, nodes matter only to the jobs that still wait.
         starts = (job.submitted_us + (job.waited_us or 0) for job in jobs)
-        last = LATEST if self._until is None else max(self._until, *starts, 0)
+        last = max(self._until, *starts, 0)
         return Load(
             begin_us=begin,
             nodes=self._nodes.build_nodes(self._cluster, begin, last),
@@ -226,44 +220,58 @@ class LoadBuilder:
 
     def _build_jobs(self, begin: int) -> tuple[list[LoadJob], Counter[str], Counter[str]]:
         """Return the jobs, the excluded jobs counted by reason, and the same counts for non-GPU jobs."""
-        rows = {
-            row.id: row for row in (*self._tracker.pop_closed_rows()[0], *self._tracker.rows_of_open_jobs())
-        }
-        until = LATEST if self._until is None else self._until
-        lives_of: dict[str | None, list[ObservedPodLife]] = {}
-        for life in self.of_jobs:
-            lives_of.setdefault(life.job, []).append(life)
-        queued = self._workloads.workloads_by_job(lives_of) if self._queues.has_queues else {}
+        pods_of: dict[str | None, list[RecordedPod]] = {}
+        for pod in self.of_jobs:
+            pods_of.setdefault(pod.job, []).append(pod)
+        rows = self._rows_in_period(begin, pods_of)
+        queued = self._workloads.workloads_by_job(pods_of) if self._queues.has_queues else {}
         recorded = RecordedJobs(self.of_jobs, self._templates, begin, self._state.at)
-        jobs, unsure, without_gpus = [], Counter[str](), Counter[str]()
-        for row in (rows[each] for each in dict.fromkeys([*lives_of, *rows]) if each in rows):
-            lives = lives_of.get(row.id, [])
-            is_over = row.bound is not None or (row.ended is not None and row.ended < begin)
-            if row.created > until or row.kind in _DAEMON_OWNER_KINDS or (is_over and not lives):
-                continue
-            roots = {each.groups[0][0].uid for each in lives if each.groups}
-            is_complete = row.bound is not None or roots <= self._complete
-            may_have_gpus = any(each.pod.spec.extended or each.pod.spec.entries for each in lives)
-            left_out = unsure if row.gpus or may_have_gpus or not lives else without_gpus
-            if row.gpus and lives and not may_have_gpus:
+        jobs = []
+        unsure = Counter[str]()
+        without_gpus = Counter[str]()
+        for row in rows:
+            pods = pods_of.get(row.id, [])
+            may_ask_for_gpus = _may_ask_for_gpus(pods)
+            if row.gpus and not may_ask_for_gpus:
                 self._with_fractions.add(row.id)
-            if orphans := sum(each.group is not None and not each.groups for each in lives):
-                left_out["are Pods of a group that does not exist"] += orphans
-            elif any(each.template is None for each in lives):
-                left_out["claim devices"] += 1
-            elif row.id in queued:
-                for each in queued[row.id]:
-                    made = self._workloads.build_job(each, row, recorded, self._queues.node_labels)
-                    if isinstance(made, str):
-                        left_out[made] += 1
-                    elif made.submitted_us <= until:
-                        jobs.append(made)
-            elif not is_complete or (job := recorded.build_job(row, lives)) is None:
-                left_out["never had all their Pods, or kept their gates"] += 1
-            elif job.submitted_us <= until:
-                jobs.append(job)
+            left_out = unsure if row.gpus or may_ask_for_gpus else without_gpus
+            for made in self._jobs_of_row(row, pods, queued.get(row.id, []), recorded):
+                if isinstance(made, str):
+                    left_out[made] += 1
+                elif made.submitted_us <= self._until:
+                    jobs.append(made)
         self._has_estimates = recorded.has_estimates
         return jobs, unsure + without_gpus, without_gpus
+
+    def _rows_in_period(self, begin: int, pods_of: Mapping[str | None, list[RecordedPod]]) -> list[JobRow]:
+        """Return the rows of the jobs that wait or have Pods in the period, in the order of their Pods."""
+        closed, _ = self._tracker.pop_closed_rows()
+        rows = {row.id: row for row in (*closed, *self._tracker.rows_of_open_jobs())}
+        with_pods = [rows.pop(each) for each in pods_of if each in rows]
+        waiting = [row for row in rows.values() if row.bound is None and (row.ended or LATEST) >= begin]
+        return [
+            row
+            for row in (*with_pods, *waiting)
+            if row.created <= self._until and row.kind not in _DAEMON_OWNER_KINDS
+        ]
+
+    def _jobs_of_row(
+        self, row: JobRow, pods: list[RecordedPod], workloads: list[RecordedWorkload], recorded: RecordedJobs
+    ) -> list[LoadJob | str]:
+        """Return the jobs to simulate for a row, with a reason in place of each job that is left out."""
+        if orphans := sum(pod.life.group is not None and not pod.groups for pod in pods):
+            return ["are Pods of a group that does not exist"] * orphans
+        if any(pod.template is None for pod in pods):
+            return [CLAIM_DEVICES]
+        if workloads:
+            labels = self._queues.node_labels
+            return [self._workloads.build_job(each, row, recorded, labels) for each in workloads]
+        if row.bound is None and not self._have_had_quorum(pods):
+            return [INCOMPLETE]
+        return [recorded.build_job(row, pods) or INCOMPLETE]
+
+    def _have_had_quorum(self, pods: list[RecordedPod]) -> bool:
+        return all(pod.groups[0][0].uid in self._complete for pod in pods if pod.groups)
 
     def _unmodelled_feature_notes(self) -> list[str]:
         kinds = [kind for kind, some in self._state.read_objects.items() if some and "Queue." in kind]
@@ -279,6 +287,17 @@ class LoadBuilder:
             *(["exclusive topology (jobs keep their recorded racks)"] if self._has_domains else []),
             *([estimated] if self._has_estimates else []),
         ]
+
+
+def _daemon_of(pod: objects.Pod, manifest: dict[str, Any]) -> str | None:
+    for owner in manifest["metadata"].get("ownerReferences") or ():
+        if owner.get("kind") in _DAEMON_OWNER_KINDS:
+            return f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
+    return None
+
+
+def _may_ask_for_gpus(pods: list[RecordedPod]) -> bool:
+    return not pods or any(pod.stored.spec.extended or pod.stored.spec.entries for pod in pods)
 
 
 def scheduler_config_of_store(state: State) -> ev.SchedulerConfigured:

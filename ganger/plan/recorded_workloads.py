@@ -18,19 +18,28 @@ from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.gangs.memberships import suffixed_gang_key
-from ganger.domain.quota.objects import KueueWorkload
+from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
-from ganger.domain.workloads.lives.pod_life import SeenTime
+from ganger.domain.workloads.lives.demand import Demand
+from ganger.domain.workloads.lives.pod_life import PodLife, SeenTime
+from ganger.domain.workloads.lives.runs import job_life
 from ganger.domain.workloads.queues.kueue.reading import ParsedKueueObjects
 from ganger.domain.workloads.queues.kueue.workloads import admission_gate_annotation
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.plan.load import KueueDelays, LoadJob, LoadWorkload, TemplateIndex
-from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
+from ganger.plan.recorded_jobs import (
+    CLAIM_DEVICES,
+    INCOMPLETE,
+    OMITTED_POD_FIELDS,
+    SEEN_LATE,
+    RecordedJobs,
+    RecordedPod,
+)
 from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
 
@@ -58,7 +67,7 @@ class RecordedWorkload:
     is_running: bool = False
     evictions: list[list[int]] = field(default_factory=list)
     pauses: list[list[int]] = field(default_factory=list)
-    lives: list[ObservedPodLife] = field(default_factory=list)
+    pods: list[RecordedPod] = field(default_factory=list)
     is_whole_job: bool = True
 
     def update_from_manifest(self, whole: ManifestSection, seen: SeenTime) -> None:
@@ -83,13 +92,13 @@ class RecordedWorkload:
     def is_paused(self) -> bool:
         return bool(self.pauses) and self.pauses[-1][1] == LATEST
 
-    def pods_of_last_run(self) -> list[ObservedPodLife]:
+    def pods_of_last_run(self) -> list[RecordedPod]:
         """Return the Pods of the Workload's last run. Sets `is_cut` on Pods that an eviction interrupted."""
         ends = [free for _, free in self.evictions[: -1 if self.is_paused else None]]
-        runs: dict[int, list[ObservedPodLife]] = {}
-        for life in (each for each in self.lives if each.ready_us < LATEST):
-            runs.setdefault(number := bisect_right(ends, life.ready_us), []).append(life)
-            life.is_cut = number < len(ends) and not life.has_succeeded
+        runs: dict[int, list[RecordedPod]] = {}
+        for pod in (each for each in self.pods if each.arrives_us < LATEST):
+            runs.setdefault(number := bisect_right(ends, pod.arrives_us), []).append(pod)
+            pod.is_cut = number < len(ends) and not pod.life.has_succeeded
         return runs.get(len(ends)) or max(reversed(runs.values()), key=len, default=[])
 
 
@@ -132,7 +141,7 @@ class RecordedWorkloads:
             queued.groups = ((group, self._group_template(group)),)
 
     def workloads_by_job(
-        self, lives_of: Mapping[str | None, list[ObservedPodLife]]
+        self, pods_of: Mapping[str | None, list[RecordedPod]]
     ) -> dict[str | None, list[RecordedWorkload]]:
         """Return the Workloads, with their Pods, by job id. Call it last: it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
@@ -145,27 +154,27 @@ class RecordedWorkloads:
             else:
                 self.limits.add("Workloads that cannot be read (their jobs run without quota)")
         for job, some in by_job.items():
-            by_job[job] = self._assign_pods_to_workloads(some, lives_of.get(job, []) if job else [])
+            by_job[job] = self._assign_pods_to_workloads(some, pods_of.get(job, []) if job else [])
         return by_job
 
     def _assign_pods_to_workloads(
-        self, some: list[RecordedWorkload], lives: list[ObservedPodLife]
+        self, some: list[RecordedWorkload], pods: list[RecordedPod]
     ) -> list[RecordedWorkload]:
         """Assign a job's Pods to its Workloads. Return the Workloads, except obsolete ones without Pods."""
         by_key: dict[str, list[RecordedWorkload]] = {}
         for each in some:
             by_key.setdefault(each.groups[0][0].key if each.groups else "", []).append(each)
         is_elastic = any(self._reading.stored[_workload_id(each)].replaces for each in some)
-        if len(some) > 1 and (is_elastic or any(life.group not in by_key for life in lives)):
+        if len(some) > 1 and (is_elastic or any(pod.life.group not in by_key for pod in pods)):
             self.limits.add("jobs that change their size (they keep the quota of their first Workload)")
             some = [next((each for each in some if each.admitted), some[-1])]
-        for life in lives:
-            named = some if len(some) == 1 else by_key[life.group or ""]
-            next((x for x in reversed(named) if x.created <= life.ready_us), named[0]).lives.append(life)
+        for pod in pods:
+            named = some if len(some) == 1 else by_key[pod.life.group or ""]
+            next((x for x in reversed(named) if x.created <= pod.arrives_us), named[0]).pods.append(pod)
         waiting = (
             x for x in some if x.groups and x.groups[0][0].key in self._state.groups and not x.finished
         )
-        kept = {*waiting, *(each for each in some if each.lives)} or {some[-1]}
+        kept = {*waiting, *(each for each in some if each.pods)} or {some[-1]}
         for each in kept:
             each.is_whole_job = len(kept) == 1
             each.pods_of_last_run()
@@ -178,81 +187,79 @@ class RecordedWorkloads:
 
         `labels` are the node labels that Kueue adds to nodeSelectors.
         """
-        workload, begin = self._reading.objects.workloads[_workload_id(queued)], recorded.begin
-        counts = workload.reservation.counts if workload.reservation else {}
-        sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
-        if any(each.min_count for each in sets):
-            self.limits.add("partial admission (jobs keep their recorded size)")
+        workload = self._reading.objects.workloads[_workload_id(queued)]
+        sets = self._admitted_pod_sets(workload)
         if not queued.is_whole_job:
-            row = replace(row, created=queued.created, needs=sum(each.count for each in sets))
-            row = replace(
-                row, name=f"{row.name}/{workload.name}", bound=_time_of_nth_binding(queued.lives, row.needs)
-            )
+            row = _row_of_workload(row, queued, workload.name, sets)
         if row.bound is None and queued.is_paused:
             return "were deactivated and never started"
 
-        # 1. Its Pods, without the flavor and the topology domain that they got.
-        lives = queued.pods_of_last_run()
-        added = labels.difference(*(each.node_selector for each in sets))
-        for life in lives:
-            assert life.template is not None
-            life.template = self._templates.index_of_copy_without_labels(life.template, added)
-        bound = _time_of_nth_binding(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
-        # A Pod that got its node early has waited for the others, unless one ended before all had nodes.
-        together = all((life.ended_us or LATEST) > (bound or 0) for life in lives)
-        for life in lives:
-            if together and bound and life.bound_us and not life.was_found:
-                life.bound_us = max(life.bound_us, bound)
-        job = recorded.build_job(replace(row, admitted=queued.admitted, bound=bound), lives)
-        delays = (
-            self._measure_delays(queued, row, job, lives) if job is not None and row.created > begin else {}
-        )
+        pods = queued.pods_of_last_run()
+        self._remove_admission_from_templates(pods, sets, labels)
+        bound = _time_with_nodes(pods, min(row.needs, len(pods))) if queued.evictions else row.bound
+        together = _have_waited_for_each_other(pods, bound)
+        works_from = bound if together and bound else 0
+        job = recorded.build_job(replace(row, admitted=queued.admitted, bound=bound), pods, works_from)
+        delays: dict[str, int] = {}
         if job is None:
-            lives = list(self._pods_from_templates(queued, workload))
-            if any(life.pod.spec.entries for life in lives):
-                return "claim devices"
-            job = recorded.build_job(replace(row, bound=None, needs=min(row.needs, len(lives))), lives)
-        if job is None:
-            return "never had all their Pods, or kept their gates"
+            from_templates = self._job_from_templates(queued, workload, row, recorded)
+            if isinstance(from_templates, str):
+                return from_templates
+            job = from_templates
+        elif row.created > recorded.begin:
+            delays = self._measure_delays(queued, row, job, pods)
 
-        # 2. Its wait. A pause, or a long time without a Workload, is the same in every run: it comes later.
-        since = max(row.created, begin)
-        pauses = [*queued.pauses, *([[0, queued.created]] if queued.created > since + SEEN_LATE else [])]
-        paused = sum(max(min(end, row.bound or LATEST) - max(start, since), 0) for start, end in pauses)
-        comes = since + paused if paused else row.created
-        owners = {each.get("kind") for each in queued.found.manifest["metadata"].get("ownerReferences") or ()}
-        is_deleted = job.deleted_after_us is not None and row.bound is None
-        return replace(
-            job,
-            deleted_after_us=max((row.ended or 0) - comes, 0) if is_deleted else None,
-            created_us=comes,
-            submitted_us=comes,
-            delay_us=paused,
-            waited_us=None if row.bound is None or job.is_already_running else max(row.bound - since, 0),
-            workload=LoadWorkload(
-                workload.queue,
-                workload.priority,
-                sets,
-                together,
-                self._state.is_observe_only,
-                reclaims=owners <= _RECLAIMING_OWNERS,
-                create_us=delays.get("create_us"),
-                release_us=delays.get("release_us"),
-            ),
+        in_queue = LoadWorkload(
+            workload.queue,
+            workload.priority,
+            sets,
+            together,
+            self._state.is_observe_only,
+            reclaims=_returns_quota_early(queued),
+            create_us=delays.get("create_us"),
+            release_us=delays.get("release_us"),
+        )
+        return replace(_with_wait_from_creation(job, queued, row, recorded.begin), workload=in_queue)
+
+    def _admitted_pod_sets(self, workload: KueueWorkload) -> tuple[KueuePodSet, ...]:
+        if any(each.min_count for each in workload.pod_sets):
+            self.limits.add("partial admission (jobs keep their recorded size)")
+        counts = workload.reservation.counts if workload.reservation else {}
+        return tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
+
+    def _remove_admission_from_templates(
+        self, pods: list[RecordedPod], sets: tuple[KueuePodSet, ...], labels: set[str]
+    ) -> None:
+        """Remove the flavor and the topology domain that the Pods got."""
+        added = labels.difference(*(each.node_selector for each in sets))
+        for pod in pods:
+            assert pod.template is not None
+            pod.template = self._templates.index_of_copy_without_labels(pod.template, added)
+
+    def _job_from_templates(
+        self, queued: RecordedWorkload, workload: KueueWorkload, row: JobRow, recorded: RecordedJobs
+    ) -> LoadJob | str:
+        pods = list(self._pods_from_templates(queued, workload))
+        if any(pod.stored.spec.entries for pod in pods):
+            return CLAIM_DEVICES
+        return (
+            recorded.build_job(replace(row, bound=None, needs=min(row.needs, len(pods))), pods) or INCOMPLETE
         )
 
     def _pods_from_templates(
         self, queued: RecordedWorkload, workload: KueueWorkload
-    ) -> Iterator[ObservedPodLife]:
+    ) -> Iterator[RecordedPod]:
         """Yield Pods built from a Workload's pod sets, with the tolerations of all flavors."""
         state, flavors = self._state, self._reading.objects.flavors.values()
         tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
-        for pods, written in zip(workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False):
+        for pod_set, written in zip(
+            workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False
+        ):
             made: dict[str, Any] = template_as_created(state, workload.namespace, written.get("template", {}))
             spec, priority = made["spec"], state.priority_classes.get(made["spec"].get("priorityClassName"))
             spec |= {"tolerations": [*spec.get("tolerations", ()), *tolerations]}
             spec |= {"priority": priority.value} if priority else {}
-            labels = {**made.get("metadata", {}).get("labels", {}), "kueue.x-k8s.io/podset": pods.name}
+            labels = {**made.get("metadata", {}).get("labels", {}), "kueue.x-k8s.io/podset": pod_set.name}
             metadata = {"namespace": workload.namespace, "labels": labels}
             template = self._templates.template_number_for(
                 {"metadata": metadata, "spec": spec}, without=OMITTED_POD_FIELDS
@@ -261,18 +268,17 @@ class RecordedWorkloads:
             pod = objects.Pod(
                 "", "", parse_pod_template_spec(canonical_json(spec)), None, None, "Pending", 0, 0, 0, at, at
             )
-            yield from (
-                ObservedPodLife(pod, template, None, False, at, groups=queued.groups)
-                for _ in range(pods.count)
-            )
+            for number in range(pod_set.count):
+                life = PodLife(key="", uid=f"{pod_set.name}/{number}", created=at, ungated=at)
+                yield RecordedPod(life, pod, template, groups=queued.groups)
 
     def _measure_delays(
-        self, queued: RecordedWorkload, row: JobRow, job: LoadJob, lives: list[ObservedPodLife]
+        self, queued: RecordedWorkload, row: JobRow, job: LoadJob, pods: list[RecordedPod]
     ) -> dict[str, int]:
         """Return one job's controller delays by `KueueDelays` field, and store them for the medians."""
         delays, ended = (
             {"admit_us": queued.created - row.created},
-            max(life.ended_us or LATEST for life in lives),
+            max(pod.life.over or LATEST for pod in pods),
         )
         if queued.admitted and not queued.evictions:
             delays["create_us"] = max(job.submitted_us - queued.admitted, 0)
@@ -298,7 +304,53 @@ def _set_end_of_last_period(periods: list[list[int]], at: int) -> None:
         periods[-1][1] = min(periods[-1][1], at)
 
 
-def _time_of_nth_binding(lives: list[ObservedPodLife], needs: int) -> int | None:
-    """Return the time at which the number of bound Pods reached `needs`; None if it never did."""
-    times = sorted(each.bound_us for each in lives if each.bound_us is not None)
-    return times[needs - 1] if 0 < needs <= len(times) else None
+def _row_of_workload(
+    row: JobRow, queued: RecordedWorkload, name: str, sets: tuple[KueuePodSet, ...]
+) -> JobRow:
+    """Return a row for one of a job's several Workloads."""
+    needs = sum(each.count for each in sets)
+    bound = _time_with_nodes(queued.pods, needs)
+    return replace(row, name=f"{row.name}/{name}", created=queued.created, needs=needs, bound=bound)
+
+
+def _time_with_nodes(pods: list[RecordedPod], needs: int) -> int | None:
+    """Return when `needs` of the Pods first had nodes; None if they never had."""
+    return job_life([pod.life for pod in pods], [Demand(needs=needs)], created=0).bound
+
+
+def _have_waited_for_each_other(pods: list[RecordedPod], bound: int | None) -> bool:
+    """A Pod that got its node early has waited for the others, unless a Pod ended before all had nodes."""
+    return bound is None or all((pod.life.over or LATEST) > bound for pod in pods)
+
+
+def _returns_quota_early(queued: RecordedWorkload) -> bool:
+    owners = queued.found.manifest["metadata"].get("ownerReferences") or ()
+    return all(each.get("kind") in _RECLAIMING_OWNERS for each in owners)
+
+
+def _with_wait_from_creation(job: LoadJob, queued: RecordedWorkload, row: JobRow, begin: int) -> LoadJob:
+    """Let a job wait from its creation. Its pauses are the same in every run, so it comes that much later."""
+    since = max(row.created, begin)
+    paused = _paused_time(queued, since, row.bound or LATEST)
+    comes = since + paused if paused else row.created
+    waited = deleted_after = None
+    if row.bound is not None and not job.is_already_running:
+        waited = max(row.bound - since, 0)
+    if row.bound is None and job.deleted_after_us is not None:
+        deleted_after = max((row.ended or 0) - comes, 0)
+    return replace(
+        job,
+        created_us=comes,
+        submitted_us=comes,
+        delay_us=paused,
+        waited_us=waited,
+        deleted_after_us=deleted_after,
+    )
+
+
+def _paused_time(queued: RecordedWorkload, since: int, until: int) -> int:
+    """Return the length of the pauses in a period. A long time without a Workload is a pause, too."""
+    pauses = list(queued.pauses)
+    if queued.created > since + SEEN_LATE:
+        pauses.append([since, queued.created])
+    return sum(max(min(end, until) - max(start, since), 0) for start, end in pauses)

@@ -1,6 +1,6 @@
 """The load of a saved or running cluster: the jobs that it still has, with the times in their objects.
 
-A log stores no Pod's end, and a load takes nothing from a Pod that had ended when it was first seen. So the
+A load takes nothing from a Pod that had ended when it was first seen. So the
 Pods are read as if they still ran, and get their ends afterwards.
 A Job without Pods gets those of its template.
 """
@@ -19,6 +19,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
+from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.trimming.trimmed_objects import decode_without_nulls
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadBuilder
@@ -62,14 +63,9 @@ def read_load_from_source(source: ObservationSource, name: str, declarations: Se
     reading = LoadBuilder(cluster, State(), None)
     for position in range(1, cluster.position + 1):
         reading.apply_event(cluster.event(position))
-    for life in reading.of_jobs:
-        pod = life.pod
-        life.ready_us = pod.created_us if life.ready_us < LATEST else LATEST
-        if pod.node is not None:
-            life.bound_us = pod.started_us or pod.created_us
-            life.was_found = life.bound_us < history.begin
-        life.ended_us, life.has_succeeded = history.ends.get(pod.key, (None, False))
-        life.leaves_us = life.ended_us or LATEST
+    for pod in reading.of_jobs:
+        pod.life = history.life_with_its_end(pod.life)
+        pod.was_found = (pod.life.bound or LATEST) < history.begin
     load = reading.build_load(history.begin)
     limits = (*load.limits, _DELETED_JOBS_NOTE, *([_WITHOUT_PODS_NOTE] if history.made else []))
     limits += (_EARLIER_QUEUES_NOTE,) if load.queues else ()
@@ -124,6 +120,14 @@ class _PodEndTracker:
                     )
         except ValueError as error:
             raise CannotPlan(f"{place}: {error}") from error
+
+    def life_with_its_end(self, life: PodLife) -> PodLife:
+        """Return the life of a Pod that was read as running, with the end that was taken from it."""
+        end, has_succeeded = self.ends.get(life.key, (None, False))
+        if end is None:
+            return life
+        stage = LifeStage.SUCCEEDED if has_succeeded else LifeStage.OVER
+        return replace(life, stage=stage, ended=life.ended or end, left=end, has_succeeded=has_succeeded)
 
     def _synthesize_job_pods(
         self, job: ManifestSection, moment: TimedObservation, owners: set[str]

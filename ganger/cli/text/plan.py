@@ -85,6 +85,7 @@ def render_plan(
         + (f" The table has only the jobs that the goal counts: {counted}." if counted != str(jobs) else "")
         + (f" Left out: {left_out}." if left_out else "")
     )
+    lines.append("A wait lasts until the job's Pods are bound to nodes.")
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     for line in filter(None, (*lines, last_sentence)):
         page.add_line(line, hang=4)
