@@ -101,6 +101,7 @@ def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
 _JOB: Final = BatchJobReader.declared.name
 
 
+_LOOKS_WITH_FAILED_PODS: Final = 16
 _FIRST_REPLICA: Final = (Demand(needs=1),)
 
 
@@ -110,10 +111,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     `uid` is empty if the job is known only from labels. `has_begun`: it has wanted Pods; until then, `life`
     has only a creation time. `changed`: the time of its last change. `is_old_service`: its first Pods may
     have gone before the log began. `awaited`: Pods not yet seen that own one of its members. `asks`: its
-    Pods' GPU needs. `namespace_labels` date from when it was bound. `size`: the most Pods that it has had at
-    once before its start. `deleted`: when its own object was deleted. `signs`: those about the whole job.
-    `deleted_successes` counts its deleted Pods that had succeeded, and `kept_pods` the `deleted_pods` that
-    were still needed at the last look. Of its `unseen_pods`, the log has only Events.
+    Pods' GPU needs. `namespace_labels` date from when it was bound.
     """
 
     id: str
@@ -137,15 +135,22 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     has_begun: bool = False
     was_queued: bool = False
     deleted: int | None = None
+    """Once its own object is deleted: when that object ended, or else when it was deleted."""
     is_service: bool = False
     is_old_service: bool = False
     size: int = 0
+    """The most Pods that it has had at once before its start."""
+    looks: int = 0
+    """How often `job_life` was asked for its first start."""
     demands: tuple[Demand, ...] = ()
     signs: tuple[StopSign, ...] = ()
+    """The signs about the whole job."""
     deleted_pods: list[TrackedPod] = []
     deleted_successes: int = 0
     kept_pods: int = 0
+    """How many `deleted_pods` were left when it last forgot some of them."""
     unseen_pods: dict[str, PodLife] = {}
+    """By uid, the Pods of which the log has only Events."""
     has_one_pod: bool = False
     missing_past: MissingPast | None = None
 
@@ -299,9 +304,19 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             self.needs = needed if demand.needs or counts.placed else max(needed, self.needs)
         if self.is_service and self.serves is None and counts.ran:
             self.serves = self._start_of_first_replica()
-        candidates = counts.placed if self.life.bound is None else counts.ran
-        if candidates + self.deleted_successes >= needed:
+        if self._pods_for_next_step() + self.deleted_successes >= needed:
+            self.looks += 1
             self._take_first_times(self.whole_life())
+
+    def _pods_for_next_step(self) -> int:
+        """Return how many Pods may have had nodes at once; for a job that was bound, how many may have run.
+
+        Failed Pods count only for the first looks, or a large job would read all its Pods at each event.
+        """
+        counts = self.counts
+        if self.looks < _LOOKS_WITH_FAILED_PODS:
+            return counts.placed if self.life.bound is None else counts.ran
+        return counts.pods_in(PLACED) if self.life.bound is None else counts.running
 
     def _take_first_times(self, whole: JobLife) -> None:
         if whole.bound is not None and self.life.bound is None:
