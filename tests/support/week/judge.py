@@ -55,7 +55,7 @@ def _show(value):
         if value.high <= value.low + 2 * ROUNDING_S:
             return _show((value.low + value.high) / 2)
         return f"{_show(value.low)} to {_show(value.high)}"
-    if not isinstance(value, float):
+    if not isinstance(value, int | float) or isinstance(value, bool):
         return str(value)
     if value == NEVER:
         return "never"
