@@ -177,7 +177,9 @@ def check_timeline(judge, job):
     if not job.pods:
         return
     subject = _scheduled_subject(job)
-    timeline = judge.answers.get("timeline", object=subject, since=since, points=2)
+    timeline = judge.answers.get(
+        "timeline", object=subject, since=since, until=timestamp(judge.truth.now), points=2
+    )
     if subject != job.subject:
         rejections = judge.answers.get("rejections", object=subject, since=since, limit=1000)["items"]
     failed = [each["position"] for each in timeline["attempts"] if each["outcome"] != "scheduled"]
