@@ -15,6 +15,7 @@ from ganger.history.followed_pods import (
     read_events_of,
 )
 from ganger.history.lives import ObjectLife, log_subject_of_job
+from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
 
 _SEEN_LATE_US: Final = 5 * SECOND
@@ -38,7 +39,9 @@ class FollowedJob:
 
     @cached_property
     def job(self) -> LoggedJob:
-        return LoggedJob(self._excerpt.cluster.state, log_subject_of_job(self._excerpt.ref), self._events)
+        cluster = self._excerpt.cluster
+        subject = log_subject_of_job(self._excerpt.ref)
+        return LoggedJob(subject, self._events, cluster.state.observed, DeclaredKinds(cluster).reader_at)
 
     @property
     def known_since(self) -> int | None:

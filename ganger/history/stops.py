@@ -40,6 +40,7 @@ from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
 from ganger.history.lives import log_subject_of_job
 from ganger.history.preemptors import find_preemptor
+from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
 from ganger.history.times.moments import log_start_time
 from ganger.store.chain import StoredEvent
@@ -229,7 +230,8 @@ class _StopReader:
             (objects[uid].created for uid in own if uid in objects), default=self._known_creation_time()
         )
         lives, job_signs = self._collect_signs(events, objects, own, created)
-        job = LoggedJob(self._state, self._subject, self._events_of_parts(events, lives, own))
+        of_parts = self._events_of_parts(events, lives, own)
+        job = LoggedJob(self._subject, of_parts, self._state.observed, DeclaredKinds(self._cluster).reader_at)
         merged = merge_signs(
             lives,
             job_signs,

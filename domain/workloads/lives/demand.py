@@ -43,6 +43,7 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_paused: bool = False
     is_scaled_to_zero: bool = False
     has_controller: bool = False
+    is_service: bool = False
 
     @property
     def has_minimum(self) -> bool:
@@ -61,6 +62,7 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     created: int
     is_group: bool
     is_top: bool = False
+    is_service: bool = False
     is_standing: bool = False
     pods: int = 0
     needs: int = 0
@@ -116,6 +118,7 @@ class PartLife(msgspec.Struct, array_like=True, gc=False, kw_only=True):
             facts = reader.parse_job({**manifest, "status": {}})  # what it wanted
         self.pods = sum(role.number for role in facts.roles)
         self.needs = facts.minimum or 0
+        self.is_service = reader.is_service
         self.is_standing |= bool(facts.zero)
         return facts
 
@@ -188,6 +191,7 @@ def demand_of(parts: Iterable[PartLife], since: int) -> Demand:
         is_paused=is_inactive or (is_suspended and not has_queue),
         is_scaled_to_zero=top is not None and top.is_standing and not top.pods,
         has_controller=top is not None,
+        is_service=top is not None and top.is_service,
     )
 
 

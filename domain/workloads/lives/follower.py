@@ -278,7 +278,7 @@ class PodFollower:
             started = seen.at  # the `startTime` comes before images are pulled
         else:
             started = start_time or 0
-        if has_run and (life.phase == "Succeeded" or not life.cannot_start):
+        if has_run and life.ended is None and (life.phase == "Succeeded" or not life.cannot_start):
             life.started = max(started, life.bound or 0)
             life.phase_seen = seen.at
 

@@ -1,6 +1,6 @@
 """The parts of one job, from the events that an index has for them."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from itertools import groupby
 from operator import attrgetter
@@ -14,9 +14,9 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
-from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_group, read_metadata
-from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.lives.demand import (
     PARSE_ERRORS,
     QUEUED_KINDS,
@@ -36,23 +36,30 @@ from ganger.domain.workloads.undeclared_kinds import is_job_kind
 class LoggedJob:
     """What the job, group or Pod with this `subject` has wanted, by the `events` of its parts.
 
-    `state` is any State of the log. The subject has no API group.
+    The subject has no API group. `observed` is the log's `State.observed`, and `reader_at` returns the reader
+    that a kind had at a position.
     """
 
-    def __init__(self, state: State, subject: str, events: Iterable[ev.Event]) -> None:
+    def __init__(
+        self,
+        subject: str,
+        events: Iterable[ev.Event],
+        observed: ev.ClusterObserved | None,
+        reader_at: Callable[[int, str], JobReader | None],
+    ) -> None:
         self.demands: tuple[Demand, ...] = ()
         self._subject = subject
-        self._readers = readers_in(state)
+        self._reader_at = reader_at
         self._parts: dict[str, PartLife] = {}
         self._groups: dict[str, Group] = {}
         self._queued: dict[str, ev.ObjectObserved] = {}
         self._created = LATEST
         self._deleted: int | None = None
         for at, together in groupby(events, attrgetter("at")):
-            self._seen = seen_time_in(state.observed, at)
+            self._seen = seen_time_in(observed, at)
             has_changed = False
             for event in together:
-                has_changed |= self._apply(event.payload)
+                has_changed |= self._apply(event)
             if has_changed:
                 self._note_demand()
 
@@ -69,9 +76,9 @@ class LoggedJob:
         """Return when the job's own object ended or was deleted."""
         return reported_end(self._parts.values()) or self._deleted
 
-    def _apply(self, change: ev.Payload) -> bool:
+    def _apply(self, event: ev.Event) -> bool:
         """Follow an event. Return whether it is about a part."""
-        match change:
+        match change := event.payload:
             case ev.PodGroupAdded() | ev.CompositePodGroupAdded():
                 self._parts.pop(f"{ev.kind_of(change)}/{change.key}", None)
                 self._read_group(change)
@@ -83,7 +90,7 @@ class LoggedJob:
                 self._queued[change.key] = change
                 self._read_queue_status(change.key)
             case ev.ObjectObserved() if is_job_kind(change.kind):
-                self._read_job(change)
+                self._read_job(change, self._reader_at(event.position, change.kind))
             case ev.ObjectGone() if is_job_kind(change.kind):
                 self._remove(f"{change.kind.partition('.')[0]}/{change.key}")
             case ev.VerdictObserved() if change.subject in self._parts:
@@ -119,15 +126,15 @@ class LoggedJob:
             with suppress(*PARSE_ERRORS):  # `why` says what is wrong; the verdicts still count
                 part.update_from_queue_status(queued.kind, bytes(queued.object), self._seen)
 
-    def _read_job(self, change: ev.ObjectObserved) -> None:
+    def _read_job(self, change: ev.ObjectObserved, reader: JobReader | None) -> None:
         word = change.kind.partition(".")[0]
         if word in REPEATING_KINDS:
             return
         part = self._find_or_add_part(f"{word}/{change.key}", change.object, is_group=False)
         with suppress(*PARSE_ERRORS):  # `why` says what is wrong with it; its Pods still count
-            if part.detect_relevant_change(change.kind, bytes(change.object)):
+            if reader is not None and part.detect_relevant_change(change.kind, bytes(change.object)):
                 manifest = msgspec.json.decode(change.object)
-                part.update_from_job_manifest(self._readers[change.kind], manifest, self._seen)
+                part.update_from_job_manifest(reader, manifest, self._seen)
 
     def _remove(self, subject: str) -> None:
         if subject == self._subject:

@@ -6,6 +6,7 @@ Pod that went down in a stop counts only until that stop, however long it takes 
 1. A job waits from its creation until the Pods that it needs run at the same time.
 2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it needs only
    as many Pods as have run, and none that it wants after scaling up or for its next completion.
+   A service that loses some of its Pods without a stop, as in a rollout, goes on running.
 3. After that it waits again, unless a user has suspended it, or it is only being taken down.
 """
 
@@ -22,7 +23,7 @@ from ganger.domain.findings.stops import Stop
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.demand import Demand
 from ganger.domain.workloads.lives.members import members_of
-from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, PodLife
 
 _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
@@ -154,10 +155,12 @@ class JobLife(NamedTuple):
             yield replace(stop, ran_for=run_times.get(stop)) if is_known else stop
 
 
-def _outlasts(run: Run, pause: Iterable[Period]) -> bool:
+def _outlasts(run: Run, pause: Sequence[Period]) -> bool:
     """Whether a job kept its nodes in a pause, and was not stopped, as when a node was silent for a time."""
     was_stopped = bool(run.stops) and run.stops[-1].at >= run.ended - _REACTION_US
-    return not was_stopped and all(each.activity is Activity.STARTS for each in pause)
+    # Pods have their own watch, so the log can see them go just before their job is scaled down.
+    is_blink = length_of(pause) < LOG_DELAY_US and all(each.is_partial for each in pause)
+    return not was_stopped and (is_blink or all(each.activity is Activity.STARTS for each in pause))
 
 
 def length_of(periods: Iterable[Period], now: int = LATEST) -> int:
@@ -191,7 +194,9 @@ def job_life(
     changes = _count_changes(pods, demands, stops, created)
     if started_by is not None:
         changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
-    sweep = _Sweep(demands or (Demand(),), started_by)
+    demands = demands or (Demand(),)
+    is_service = demands[-1].is_service or any(pod.is_daemon for pod in pods[:1])
+    sweep = _Sweep(demands, stops, started_by, is_service=is_service)
     for moment in sorted(changes):
         sweep.add_period(moment // 2, changes[moment])
     if sweep.started is None and ran is not None:
@@ -257,10 +262,14 @@ def _spans_between_pods(
 class _Sweep:
     """Decides what a job does at each moment, in the order of time."""
 
-    def __init__(self, demands: Sequence[Demand], started_by: int | None) -> None:
+    def __init__(
+        self, demands: Sequence[Demand], stops: Sequence[Stop], started_by: int | None, *, is_service: bool
+    ) -> None:
         self.bound: int | None = None
         self.started: int | None = None
         self._demands = demands
+        self._stops = stops
+        self._is_service = is_service
         self._started_by = LATEST if started_by is None else started_by
         self._counts = [0] * len(_COUNTERS)
         self._most_done = 0
@@ -280,6 +289,9 @@ class _Sweep:
             has_enough = True
         if self.bound is None and (has_nodes or has_enough):
             self.bound = at
+        if running and not has_enough and self._is_rollout(at):
+            self._most_done = running + succeeded
+            has_enough = True
         if has_enough and running:
             activity = Activity.RUNS
         else:
@@ -288,6 +300,13 @@ class _Sweep:
             self._periods[-1].until = at
         is_partial = bound > 0 and (bound < active or not has_nodes)
         self._periods.append(Period(at, LATEST, activity, demand.wanted or active, is_partial))
+
+    def _is_rollout(self, at: int) -> bool:
+        """Whether a running service lacks Pods for another reason than a stop."""
+        if not (self._is_service and self._periods and self._periods[-1].activity is Activity.RUNS):
+            return False
+        earlier = bisect_left(self._stops, at - _REACTION_US, key=_time_of)
+        return earlier == bisect_right(self._stops, at + SECOND, key=_time_of)
 
     def _needed_pods(self, demand: Demand) -> int:
         """Return how many Pods must run or have succeeded."""

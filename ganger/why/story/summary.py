@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.ages import format_two_units
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.runs import Activity, JobLife, Period, length_of
 
 _USUAL_STARTUP_US: Final = 10 * SECOND
@@ -36,14 +36,15 @@ def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -
         waited, ran, starts, is_running=is_running, is_waiting=last.is_wait, is_seen_late=bool(known_since)
     )
     notable = max(SECOND, min((waited + ran) // 10, _NOTABLE_US))
-    clauses = [first, *_name_parts_of_wait(life, begin, now, notable), *_other_times(periods, now, notable)]
+    clauses = [first, *_name_parts_of_wait(life, periods, now, notable), *_other_times(periods, now, notable)]
     if known_since is not None:
         clauses.append(f"the log lacks its first {format_two_units(known_since - life.periods[0].since)}")
     return "; ".join(clauses)
 
 
-def _name_parts_of_wait(life: JobLife, begin: int, now: int, notable: int) -> Iterator[str]:
-    """Name the parts of the wait that a report has in columns of their own."""
+def _name_parts_of_wait(life: JobLife, periods: Sequence[Period], now: int, notable: int) -> Iterator[str]:
+    """Name the parts of the wait that came after the job first had its nodes."""
+    begin = periods[0].since
     parts = []
     if life.bound is not None:
         startup = (life.started or life.over or now) - max(life.bound, begin)
@@ -52,6 +53,11 @@ def _name_parts_of_wait(life: JobLife, begin: int, now: int, notable: int) -> It
     after_stops = sum(max(min(end, now) - max(since, begin), 0) for since, end in life.waits_after_stops())
     if after_stops >= SECOND:
         parts.append(f"{format_two_units(after_stops)} after stops")
+    again = length_of(
+        (each for each in periods if each.is_wait and each.until > (life.started or LATEST)), now
+    )
+    if again - after_stops >= max(notable, _USUAL_STARTUP_US):
+        parts.append(f"{format_two_units(again - after_stops)} for later Pods")
     if parts:
         yield f"the wait includes {' and '.join(parts)}"
 

@@ -37,6 +37,11 @@ CASES = {
     "scaled up": ([pod("a", 0, 1), pod("b", 5)], [wants(1), wants(2, since=5)], [(1, None)]),
     "scaled down": ([pod("a", 0, 1), pod("b", 0, 1, 5)], [wants(2), wants(1, since=5)], [(1, None)]),
     "a rollout": ([pod("a", 0, 1, 7), pod("b", 5, 6)], [wants(1)], [(1, None)]),
+    "a rollout without a surge": (
+        [pod("a", 0, 1, 5), pod("b", 0, 1), pod("c", 5, 9)],
+        [wants(2, is_service=True)],
+        [(1, None)],
+    ),
     "within one moment": ([pod("a", 3, 3, 3)], [wants(1)], [(3, 3)]),
 }
 
