@@ -27,7 +27,7 @@ from ganger.domain.workloads.lives.demand import (
     with_demand,
 )
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
-from ganger.domain.workloads.lives.runs import JobLife, are_first_pods, job_life
+from ganger.domain.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_gpus import ALL_STAGES, PLACED, UNFINISHED, WANTED, WITH_ROOM, PodCounts, TrackedPod
 from ganger.report.rows import GpuPeriod, JobRow, MissingPast
@@ -102,7 +102,6 @@ _JOB: Final = BatchJobReader.declared.name
 
 
 _LOOKS_WITH_FAILED_PODS: Final = 16
-_FIRST_REPLICA: Final = (Demand(needs=1),)
 
 
 class TrackedJob(msgspec.Struct, array_like=True, gc=False):
@@ -175,7 +174,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         is_first_start = self.life.started is None
         return job_life(
             [pod.life for pod in self.all_pods],
-            _FIRST_REPLICA if self.is_old_service and is_first_start else self.demands,
+            ONE_POD_IS_ENOUGH if self.is_old_service and is_first_start else self.demands,
             stops,
             created=self.life.created,
             over=self.over,

@@ -25,6 +25,8 @@ from ganger.domain.workloads.lives.demand import Demand
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, PodLife
 
+ONE_POD_IS_ENOUGH: Final = (Demand(needs=1),)
+
 _REACTION_US: Final = 60 * SECOND
 """A run that ends so soon after a stop has ended because of that stop."""
 _FIRST_PODS_US: Final = 2 * SECOND
@@ -191,12 +193,12 @@ def job_life(
     `over` is when its own object succeeded, failed or was deleted. `ran` is the start that its status
     reports, which counts if too few of its Pods are known. `started_by` is a start that counts in any case.
     """
+    if pods and pods[0].is_daemon:
+        demands = ONE_POD_IS_ENOUGH
     changes = _count_changes(pods, demands, stops, created)
     if started_by is not None:
         changes.setdefault(2 * max(started_by, created), [0] * len(_COUNTERS))
-    demands = demands or (Demand(),)
-    is_service = demands[-1].is_service or any(pod.is_daemon for pod in pods[:1])
-    sweep = _Sweep(demands, stops, started_by, is_service=is_service)
+    sweep = _Sweep(demands or (Demand(),), stops, started_by)
     for moment in sorted(changes):
         sweep.add_period(moment // 2, changes[moment])
     if sweep.started is None and ran is not None:
@@ -262,14 +264,11 @@ def _spans_between_pods(
 class _Sweep:
     """Decides what a job does at each moment, in the order of time."""
 
-    def __init__(
-        self, demands: Sequence[Demand], stops: Sequence[Stop], started_by: int | None, *, is_service: bool
-    ) -> None:
+    def __init__(self, demands: Sequence[Demand], stops: Sequence[Stop], started_by: int | None) -> None:
         self.bound: int | None = None
         self.started: int | None = None
         self._demands = demands
         self._stops = stops
-        self._is_service = is_service
         self._started_by = LATEST if started_by is None else started_by
         self._counts = [0] * len(_COUNTERS)
         self._most_done = 0
@@ -289,7 +288,7 @@ class _Sweep:
             has_enough = True
         if self.bound is None and (has_nodes or has_enough):
             self.bound = at
-        if running and not has_enough and self._is_rollout(at):
+        if demand.is_service and running and not has_enough and self._is_rollout(at):
             self._most_done = running + succeeded
             has_enough = True
         if has_enough and running:
@@ -303,7 +302,7 @@ class _Sweep:
 
     def _is_rollout(self, at: int) -> bool:
         """Whether a running service lacks Pods for another reason than a stop."""
-        if not (self._is_service and self._periods and self._periods[-1].activity is Activity.RUNS):
+        if not (self._periods and self._periods[-1].activity is Activity.RUNS):
             return False
         earlier = bisect_left(self._stops, at - _REACTION_US, key=_time_of)
         return earlier == bisect_right(self._stops, at + SECOND, key=_time_of)

@@ -57,7 +57,8 @@ def _name_parts_of_wait(life: JobLife, periods: Sequence[Period], now: int, nota
         (each for each in periods if each.is_wait and each.until > (life.started or LATEST)), now
     )
     if again - after_stops >= max(notable, _USUAL_STARTUP_US):
-        parts.append(f"{format_two_units(again - after_stops)} for later Pods")
+        another = "another " if after_stops >= SECOND else ""
+        parts.append(f"{another}{format_two_units(again - after_stops)} after its first start")
     if parts:
         yield f"the wait includes {' and '.join(parts)}"
 
