@@ -12,6 +12,7 @@ from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
+from ganger.domain.workloads.lives.runs import Activity, JobLife, length_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.job_progress import PodSetProgress
 from ganger.why.answer.explanation import Explanation
@@ -64,21 +65,20 @@ def waiting_job_figures(answer: Explanation) -> Iterator[KeyFigure]:
         yield KeyFigure(jobs, "came later and started first")
 
 
-def started_job_figures(
-    answer: Explanation, progress: PodSetProgress, ended: int | None
-) -> Iterator[KeyFigure]:
-    """Yield the headline numbers of a started job: wait, attempts and run time. `ended` is in µs."""
-    if progress.started is None:
+def started_job_figures(answer: Explanation, progress: PodSetProgress, life: JobLife) -> Iterator[KeyFigure]:
+    """Yield the headline numbers of a started job: its first wait, its attempts, and the time of its runs."""
+    if life.started is None:
         return
-    yield KeyFigure(format_duration(progress.waited_us), "waited, until", rfc3339(progress.started))
+    waited = length_of((each for each in life.periods if each.is_wait), life.started)
+    yield KeyFigure(format_duration(waited), "waited, until", rfc3339(life.started))
     yield from _attempt_count_figure(answer)
+    runs = (each for each in life.periods if each.activity is Activity.RUNS)
+    ran = length_of(runs, parse_rfc3339(answer.at.time))
     nodes = count_noun(progress.nodes, "node")
-    if ended is not None:
-        yield KeyFigure(format_duration(ended - progress.started), f"ran on {nodes}")
-    elif not progress.phases.keys() <= set(TERMINAL_PHASES):
-        yield KeyFigure(
-            format_duration(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far"
-        )
+    if life.periods[-1].activity is Activity.RUNS:
+        yield KeyFigure(format_duration(ran), f"on {nodes} so far")
+    elif ran:
+        yield KeyFigure(format_duration(ran), f"ran on {nodes}")
 
 
 def cluster_usage_figures(state: State) -> list[KeyFigure]:

@@ -49,8 +49,9 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
-from ganger.history.excerpt import Excerpt
+from ganger.history.excerpt import Excerpt, ExcerptBound
 from ganger.history.history import (
     HistoryEntry,
     stored_events_of,
@@ -68,6 +69,7 @@ from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.story.job_in_time import job_wait_chart_data
+from ganger.why.story.past_job import PastJob
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 200
@@ -279,7 +281,7 @@ def _render_object_page(
         level=level,
         members=members,
         **history,
-        **_job_size_and_headline_figures(cluster, explanation, progress),
+        **_job_size_and_headline_figures(cluster, explanation, progress, page.position),
     )
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     parts = [partial(render_remedies_part, request, served, page, question, explanation)] if has_help else []
@@ -334,7 +336,7 @@ def _group_by_type_and_time(history: Iterable[HistoryEntry]) -> list[list[Histor
 
 
 def _job_size_and_headline_figures(
-    cluster: Cluster, answer: Explanation, progress: PodSetProgress | None
+    cluster: Cluster, answer: Explanation, progress: PodSetProgress | None, position: int
 ) -> dict[str, object]:
     figures = waiting_job_figures(answer)
     if progress is None:
@@ -345,7 +347,10 @@ def _job_size_and_headline_figures(
     else:
         phases = progress.phases
         if answer.waiting_since is None:
-            figures = started_job_figures(answer, progress, progress.end_time(cluster))
+            until = ExcerptBound(parse_rfc3339(answer.at.time), position)
+            excerpt = Excerpt(cluster, Ref.parse(answer.object.subject), until=until)
+            if lives := excerpt.object_lifetimes:
+                figures = started_job_figures(answer, progress, PastJob(excerpt).job_life(lives[-1]))
     return {
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],

@@ -15,6 +15,7 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, f
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.lives.runs import JobLife
 from ganger.domain.workloads.read_scope import is_snapshot_without_history
 from ganger.history.excerpt import Excerpt
 from ganger.history.followed_job import FollowedJob
@@ -102,6 +103,10 @@ class PastJob:
         if life not in self._followed:
             self._followed[life] = FollowedJob(self.excerpt, life)
         return self._followed[life]
+
+    def job_life(self, life: ObjectLife) -> JobLife:
+        followed = self.followed(life)
+        return followed.job.life(followed.pods, self.stops_of(life).stops)
 
     def stops_of(self, life: ObjectLife) -> JobStops:
         if life not in self._stops:

@@ -86,7 +86,7 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
 def _story_summary(past: PastJob, stops: JobStops) -> str:
     lives = past.excerpt.object_lifetimes
     followed = past.followed(lives[-1])
-    life = followed.job.life(followed.pods, stops.stops)
+    life = past.job_life(lives[-1])
     text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
     if counts := count_by_cause(stops):
         text += f"; it was {describe_causes(counts, at_least=not stops.is_complete)}"
