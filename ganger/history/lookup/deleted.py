@@ -4,7 +4,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from msgspec import UNSET
 from msgspec.json import decode
 
 from ganger.domain.findings.phrase import Ref
@@ -16,11 +15,9 @@ from ganger.domain.log.events import (
     ObjectObserved,
     PodAdded,
     PodDeleted,
-    PodUpdated,
 )
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import read_pod
 from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.followed_pods import decode_in_order, stages_after
 from ganger.history.lives import descendant_group_events
@@ -143,7 +140,3 @@ def first_job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent
             return began
         began = stored
     return None
-
-
-def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:
-    return payload.object is not UNSET and read_pod(payload.object).metadata.deletion_timestamp is not None

@@ -422,14 +422,6 @@ def _mark_min_count_changes(runs: list[EventRun]) -> list[EventRun]:
     return runs
 
 
-def changed_pod_key(payload: ev.Payload) -> str | None:
-    if isinstance(payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
-        return payload.key
-    if isinstance(payload, ev.PodBound | ev.PodPlaced | ev.PodAssumed | ev.BindingFailed):
-        return payload.pod
-    return None
-
-
 def _main_subject_of(payload: ev.Payload) -> str:
     """Return the subject of the Pod that `payload` is about, or else its first subject."""
     subjects = ev.subjects_of_event(payload)
