@@ -2,7 +2,7 @@
 
 The row shows what the job is, when it was admitted, and when the Pods that it needs had nodes. The Pods that
 it had by then are its *members*, which a run submits together. A Pod that came later either replaced a
-member, or is one of the job's `later` Pods. A failed member of a gang runs until its successor ends. A
+member, or is one of the job's `later` Pods. A failed member runs until its successor ends. A
 preempted member runs as long as its successor, since a run makes its own victims.
 """
 
@@ -37,6 +37,8 @@ CLAIM_DEVICES: Final = "claim devices"
 INCOMPLETE: Final = "never had all their Pods, or kept their gates"
 """Reasons why jobs are left out of a load."""
 _DEFAULT_RUN_TIME_S: Final = 3600
+_RETRY_DELAY_US: Final = 15 * 60 * SECOND
+"""A replacement that comes later follows a pause, such as a suspension, rather than a Job's backoff."""
 
 
 @dataclass(eq=False, slots=True)
@@ -263,8 +265,13 @@ def _was_abandoned_before_start(pod: RecordedPod, complete: int, row: JobRow) ->
 
 
 def _runs_on_as(pod: RecordedPod, replacement: RecordedPod) -> bool:
-    """Return whether a run has one Pod for both. The retry of a single Pod has to find a node again."""
-    return pod.life.group == replacement.life.group and (bool(pod.groups) or pod.life.is_victim)
+    """Return whether a run has one Pod for both. A pause, or another size, is part of the load."""
+    if pod.life.group != replacement.life.group:
+        return False
+    if pod.groups or pod.life.is_victim:
+        return True
+    is_retry = replacement.life.created - (pod.life.over or LATEST) <= _RETRY_DELAY_US
+    return is_retry and pod.stored.spec.shape.requests == replacement.stored.spec.shape.requests
 
 
 def _with_recorded_wait(job: LoadJob, row: JobRow, waits_from: int) -> LoadJob:

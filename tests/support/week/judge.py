@@ -329,7 +329,7 @@ def _check_loaded_job(job, loaded):
     yield "members", job.size, sum(each.count for each in loaded.pods)
     waited = NEVER if loaded.waited_us is None else loaded.waited_us / SECOND
     yield "recorded wait", near(job.bound - job.created, job.lag), waited
-    if len(job.needs) == 1 and not job.has_hidden_stop:
+    if len(job.needs) == 1 and not job.suspensions and not job.has_hidden_stop:
         yield "later Pods", 0, sum(each.count for each in loaded.later)
     if job.has_succeeded and not job.suspensions and not job.has_hidden_stop:
         told = sorted((each.run_us or NEVER) / SECOND for each in loaded.pods for _ in range(each.count))
