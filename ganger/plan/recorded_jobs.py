@@ -15,11 +15,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.stops import StopCause, StopSign
 from ganger.domain.gpus.cards import filter_gpu_resources
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
 from ganger.domain.workloads.lives.members import members_of
 from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.plan.load import LoadGroup, LoadJob, LoadPods, TemplateIndex
 from ganger.report.rows import JobRow
 
@@ -77,6 +79,8 @@ class _Member(NamedTuple):
     pods: list[RecordedPod]
     works_from: int
     """Until then it has only waited on its node for the other members."""
+    preempted: set[str]
+    """The uids of the job's Pods that went down in a preemption."""
 
     @property
     def first(self) -> RecordedPod:
@@ -90,7 +94,7 @@ class _Member(NamedTuple):
         """Return the time from its last new start to its end; None if the log lacks either."""
         start = self.start_of(self.first)
         for pod, replacement in pairwise(self.pods):
-            if pod.life.is_victim:
+            if start is None or pod.life.uid in self.preempted:
                 start = self.start_of(replacement)
         end = self.pods[-1].life.over
         if start is None or end is None or self.first.is_cut:
@@ -122,7 +126,8 @@ class RecordedJobs:
         if not pods:
             return None
         complete = max(_time_with_all_members(row, pods), self.begin)
-        everyone = [_Member(each, works_from) for each in _pods_by_member(row, pods, complete)]
+        preempted = _ended_by_preemptions([each.life for each in pods])
+        everyone = [_Member(each, works_from, preempted) for each in _pods_by_member(row, pods, complete)]
         members = [each for each in everyone if each.first.arrives_us <= complete]
         later = everyone[len(members) :]
         if len(members) < (row.needs if row.bound is None else 1):
@@ -243,25 +248,43 @@ def _time_of_first_try(pods: Sequence[RecordedPod], needs: int, works_from: int)
 
 def _pods_by_member(row: JobRow, pods: Sequence[RecordedPod], complete: int) -> list[list[RecordedPod]]:
     """Return each Pod to simulate with the replacements that continue it, in the order of `pods`."""
-    kept = {pod.life.uid: pod for pod in pods if not _was_abandoned_before_start(pod, complete, row)}
-    members = {uid: [pod] for uid, pod in kept.items()}
-    if pods[-1].arrives_us <= complete:
-        return list(members.values())
+    by_uid = {pod.life.uid: pod for pod in pods}
+    by_first: dict[RecordedPod, list[RecordedPod]] = {}
     for lives in members_of(pod.life for pod in pods):
         member: list[RecordedPod] = []
-        for pod in (kept[life.uid] for life in lives if life.uid in kept):
+        for life in lives:
+            pod = by_uid[life.uid]
             if member and pod.arrives_us > complete and _runs_on_as(member[-1], pod):
-                member += members.pop(pod.life.uid)
-            else:
-                member = members[pod.life.uid]
-    return list(members.values())
+                member.append(pod)
+            elif not _was_abandoned_before_start(pod, complete, row, is_replaced=life is not lives[-1]):
+                member = by_first[pod] = [pod]
+    return [by_first[pod] for pod in pods if pod in by_first]
 
 
-def _was_abandoned_before_start(pod: RecordedPod, complete: int, row: JobRow) -> bool:
+def _was_abandoned_before_start(pod: RecordedPod, complete: int, row: JobRow, *, is_replaced: bool) -> bool:
     life = pod.life
-    if life.over is None or life.has_succeeded or pod.is_cut:
+    if life.over is None or life.has_succeeded:
         return False
-    return life.over < complete or (life.bound is None and row.bound is not None)
+    if is_replaced:
+        return life.over <= complete and life.created < complete
+    was_surplus = life.bound is None and row.bound is not None
+    return not pod.is_cut and (life.over < complete or was_surplus)
+
+
+def _ended_by_preemptions(lives: Sequence[PodLife]) -> set[str]:
+    """Return the uids of a job's victims, and of the Pods that went down in the same stops."""
+    victims = {life.uid for life in lives if life.is_victim}
+    if not victims:
+        return victims
+    stops = merge_signs(map(_with_sign_of_preemption, lives)).stops
+    return victims.union(*(stop.ended_uids for stop in stops))
+
+
+def _with_sign_of_preemption(life: PodLife) -> PodLife:
+    """Give a victim its sign. A load is read without the signs of stops, which take time."""
+    if life.preempted is None:
+        return life
+    return replace(life, signs=(StopSign(at=life.preempted, cause=StopCause.PREEMPTED_BY_SCHEDULER),))
 
 
 def _runs_on_as(pod: RecordedPod, replacement: RecordedPod) -> bool:

@@ -326,24 +326,44 @@ def check_plan(judge):
 
 
 def _check_loaded_job(job, loaded):
-    yield "members", job.size, sum(each.count for each in loaded.pods)
+    yield "members", job.size - _surplus_members(job, loaded), sum(each.count for each in loaded.pods)
     waited = NEVER if loaded.waited_us is None else loaded.waited_us / SECOND
     yield "recorded wait", near(job.bound - job.created, job.lag), waited
     if len(job.needs) == 1 and not job.suspensions and not job.has_hidden_stop:
         yield "later Pods", 0, sum(each.count for each in loaded.later)
     if job.has_succeeded and not job.suspensions and not job.has_hidden_stop:
         told = sorted((each.run_us or NEVER) / SECOND for each in loaded.pods for _ in range(each.count))
-        true = sorted(_run_time(job, member) for member in range(job.size))
+        true = _run_times(job, is_queued=loaded.workload is not None)
         for truth, answer in zip(true, told, strict=False):
             yield "run time of a member", near(truth, job.lag), answer
 
 
-def _run_time(job, member):
+def _surplus_members(job, loaded):
+    """A load omits a Pod that was deleted without a node or a replacement, while its gang ran without it."""
+    if job.bound == NEVER or loaded.workload is not None:
+        return 0
+    pods = [each for each in job.pods if each.down > job.bound and each.member < job.size]
+    counts = Counter(each.member for each in pods)
+    return sum(counts[each.member] == 1 and each.released < NEVER == each.bound for each in pods)
+
+
+def _run_times(job, *, is_queued):
+    """The members of a Workload wait for each other, unless a Pod ends before all have nodes."""
+    spans = [_run_span(job, member) for member in range(job.size)]
+    evicted = max((stop.at for stop in job.stops if stop.cause == "preemptedByQueue"), default=0)
+    pods = [each for each in job.pods if each.created > evicted]
+    bindings = sorted(each.bound for each in pods)
+    complete = bindings[: job.size][-1]
+    works_from = complete if is_queued and all(each.released > complete for each in pods) else 0
+    return sorted(end - max(start, works_from) for start, end in spans)
+
+
+def _run_span(job, member):
     """A member runs until its last Pod ends. It begins again after a preemption: a plan makes its own."""
     pods = [each for each in job.pods if each.member == member and each.bound < NEVER]
     preemptions = [stop.at for stop in job.stops if stop.cause in PREEMPTIONS and set(stop.pods) & set(pods)]
     pods = [each for each in pods if each.down > job.bound and each.bound > max(preemptions, default=0)]
-    return pods[-1].released - pods[0].bound
+    return pods[0].bound, pods[-1].released
 
 
 def check_whatif(judge):
