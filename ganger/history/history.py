@@ -22,24 +22,23 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import (
     Advised,
     BindingCompleted,
-    BindingFailed,
     Event,
     GroupAttempted,
     NodeUpdated,
     ObjectGone,
     ObjectObserved,
-    Payload,
     PodAdded,
     PodAssumed,
     PodBound,
-    PodDeleted,
     PodPlaced,
     PodUpdated,
     VerdictObserved,
 )
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
+from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
+from ganger.domain.workloads.lives.follower import PodFollower
+from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.store.chain import StoredEvent
@@ -239,29 +238,19 @@ class _PendingPeriod(NamedTuple):
 
 def _pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
     wait: _PendingPeriod | None = None
+    follower = PodFollower(None)
     for stored in pod_events:
-        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        match payload:
-            case PodAdded(group=str(group), node=None) | BindingFailed(group=str(group)):
-                wait = _PendingPeriod(group, stored.position, None)
-            case _ if wait is not None and _event_binds_or_ends_pod(payload):
-                yield wait._replace(end=stored.position)
-                wait = None
+        life = follower.apply(EVENT_READER.decode_event(stored.type, stored.line))
+        if life is None:
+            continue
+        is_pending = life.stage <= LifeStage.PENDING
+        if wait is None and is_pending and life.group is not None:
+            wait = _PendingPeriod(life.group, stored.position, None)
+        elif wait is not None and not is_pending:
+            yield wait._replace(end=stored.position)
+            wait = None
     if wait is not None:
         yield wait
-
-
-def _event_binds_or_ends_pod(payload: Payload) -> bool:
-    if isinstance(payload, PodUpdated):
-        return payload.node is not None or event_ends_pod(payload)
-    return isinstance(payload, PodBound | PodAssumed | PodPlaced | PodDeleted)
-
-
-def event_ends_pod(payload: Payload) -> bool:
-    """Return True if the event deletes a Pod, or reports that it has succeeded or failed."""
-    if not isinstance(payload, PodUpdated):
-        return isinstance(payload, PodDeleted)
-    return pod_phase_in(payload) in TERMINAL_PHASES
 
 
 def pod_phase_in(payload: PodAdded | PodUpdated) -> str | None:

@@ -302,8 +302,8 @@ def _with_recorded_wait(job: LoadJob, row: JobRow, waits_from: int) -> LoadJob:
         return job
     if row.bound is not None:
         return replace(job, waited_us=max(row.bound - waits_from, 0))
-    if row.ended is not None:
-        return replace(job, deleted_after_us=max(row.ended - job.submitted_us, 0))
+    if (ended := row.lifecycle.ended) is not None:
+        return replace(job, deleted_after_us=max(ended - job.submitted_us, 0))
     return job
 
 

@@ -337,7 +337,7 @@ def _with_wait_from_creation(job: LoadJob, queued: RecordedWorkload, row: JobRow
     if row.bound is not None and not job.is_already_running:
         waited = max(row.bound - since, 0)
     if row.bound is None and job.deleted_after_us is not None:
-        deleted_after = max((row.ended or 0) - comes, 0)
+        deleted_after = max((row.lifecycle.ended or 0) - comes, 0)
     return replace(
         job,
         created_us=comes,

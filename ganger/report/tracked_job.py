@@ -395,10 +395,11 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         if self.life.started is not None or (ran := reported_start(self.parts.values())) is None:
             return
         ended = self.life.ended
-        self._take_first_times(self.whole_life(ran=ran))
+        whole = self.whole_life(ran=ran)
+        self._take_first_times(whole)
         if ended is not None:
             self.life.move_to(JobState.ENDED, ended)
-        at = self.life.started or ran
+        at = whole.started or ran
         self.accounts.set_wanted_gpus(0, at)
         self.accounts.waiting = [replace(each, end=min(each.end or at, at)) for each in self.accounts.waiting]
 

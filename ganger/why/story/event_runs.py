@@ -37,7 +37,7 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.history.history import event_ends_pod, pod_phase_in, require_attempt_payload
+from ganger.history.history import pod_phase_in, require_attempt_payload
 from ganger.history.lives import log_subject_of_job
 from ganger.history.lookup.recorded_kinds import find_recorded_kind
 from ganger.history.read_object_changes import (
@@ -207,8 +207,8 @@ class EventRun:
         is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
         return not self.is_of_others and (
             is_marked
-            or event_ends_pod(first)
-            or isinstance(first, ev.Deleted)
+            or (isinstance(first, ev.PodUpdated) and not self.is_bookkeeping)
+            or isinstance(first, ev.Deleted | ev.PodDeleted)
             or self.lifecycle_change is LifecycleChange.ENDED
         )
 

@@ -85,6 +85,8 @@ def _jobs_by_named_group(case: Case) -> dict[str, set[Ref]]:
             match role.template:
                 case {"spec": {"schedulingGroup": {"podGroupName": str(name)}}}:
                     jobs.setdefault(f"{ref.namespace}/{name}", set()).add(ref)
+                case _:
+                    pass
     return jobs
 
 

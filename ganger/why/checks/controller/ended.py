@@ -165,7 +165,8 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         return replace(finding, summary=(*finding.summary, ", since it ", *describe_stop(stop)))
     if stop.cause in _CURED_IN_TEMPLATE:
         finding = replace(finding, said=stop.said or quote)
-    counted = ", and each evicted Pod counts as failed" if _counts_evictions(part) else ""
+    lost = "lost" if stop.detail == StopDetail.REBOOT else "evicted"
+    counted = f", and each {lost} Pod counts as failed" if _counts_evictions(part) else ""
     return replace(finding, clauses=(("it ", *describe_stop(stop), counted), *finding.clauses))
 
 
