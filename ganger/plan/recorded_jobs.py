@@ -86,6 +86,11 @@ class _Member(NamedTuple):
     def first(self) -> RecordedPod:
         return self.pods[0]
 
+    @property
+    def last_on_node(self) -> PodLife:
+        """A replacement that never got a node adds no run time."""
+        return next((pod for pod in reversed(self.pods) if pod.life.bound is not None), self.first).life
+
     def start_of(self, pod: RecordedPod) -> int | None:
         bound = pod.life.bound
         return bound if bound is None or pod.was_found else max(bound, self.works_from)
@@ -96,8 +101,9 @@ class _Member(NamedTuple):
         for pod, replacement in pairwise(self.pods):
             if start is None or pod.life.uid in self.preempted:
                 start = self.start_of(replacement)
-        end = self.pods[-1].life.over
-        if start is None or end is None or self.first.is_cut:
+        end = self.last_on_node.over
+        is_unfinished = self.pods[-1].life.over is None or self.first.is_cut
+        if start is None or end is None or is_unfinished:
             return None
         return max(end - start, 0)
 
@@ -194,13 +200,12 @@ class RecordedJobs:
         """Return the median run time of similar Pods, or more if it was seen; None if it never ends."""
         pod = member.first
         start = member.start_of(pod)
-        end = member.pods[-1].life.over
-        if not pod.ends and (end is None or pod.is_cut):
+        if not pod.ends and (member.pods[-1].life.over is None or pod.is_cut):
             return None
         self.has_estimates = True
         known = (self._medians[each] for each in _similar_pod_keys(pod) if each in self._medians)
         usual = next(known, _DEFAULT_RUN_TIME_S * SECOND)
-        return usual if start is None else max(usual, (end or self._end) - start)
+        return usual if start is None else max(usual, (member.last_on_node.over or self._end) - start)
 
 
 class _JobGroups:
