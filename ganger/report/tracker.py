@@ -73,10 +73,14 @@ class _Checkpoint(msgspec.Struct):
 
 
 def drop_periods_from_checkpoint(saved: bytes, ended_by: int) -> bytes:
-    """Return a JobTracker's checkpoint without old GPU periods, which a service would collect for ever."""
+    """Return a JobTracker's checkpoint without old GPU periods, and without the names of old nodes."""
     kept = msgspec.json.decode(saved, type=_Checkpoint)
     for job in kept.open.jobs.values():
         job.accounts.drop_periods(ended_by)
+    in_use = {pod.life.node for job in kept.open.jobs.values() for pod in job.all_pods}
+    for name, node in list(kept.node_troubles.items()):
+        if node.deleted is not None and node.deleted <= ended_by and name not in in_use:
+            del kept.node_troubles[name]
     return msgspec.json.encode(kept)
 
 
