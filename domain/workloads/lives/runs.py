@@ -174,7 +174,12 @@ def _time_of(stop: Stop) -> int:
 
 
 def are_first_pods(pods: Sequence[PodLife], created: int, wanted: int) -> bool:
-    """Whether Pods that were seen late prove that their job, which is as old as `created`, had no others."""
+    """Whether Pods that were seen late prove that their job, which is as old as `created`, had no others.
+
+    The object of a Pod that has failed or is being deleted does not always show whether that Pod has run.
+    """
+    if any(pod.node and pod.ended is not None and pod.started is None for pod in pods):
+        return False
     return 0 < wanted <= len(pods) and all(pod.created <= created + _FIRST_PODS_US for pod in pods)
 
 
