@@ -67,7 +67,10 @@ class UnloggedCluster:
         self._listeners.remove(listener)
 
     def new_batch(self) -> Batch:
-        return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
+        """Return a batch that ignores gang labels, since a run adds and deletes all groups itself."""
+        return Batch(
+            self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid, forms_gangs=False
+        )
 
     def refresh(self) -> list[Event]:
         return []

@@ -275,7 +275,7 @@ class Batch:
         event = ev.PodUpdated(
             key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical_json(status))
         )
-        if status["phase"] in TERMINAL_PHASES and gang_label_of(pod):
+        if self._forms_gangs and status["phase"] in TERMINAL_PHASES and gang_label_of(pod):
             self.add_event(event, {**self._manifest_of(pod), "status": status})
         else:
             self.payloads.append(event)

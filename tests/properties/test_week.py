@@ -1,10 +1,17 @@
 """Each command tells the true life of the jobs of a simulated week. See "A simulated week" in the README."""
 
+import json
+from contextlib import closing
+from random import Random
+
 import pytest
 
 from ganger.domain.kube.times import LATEST
+from support.commands.cli_world import Ganger
+from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
 from support.week.run import judge_week
+from support.week.script import Week
 
 SEEDS = range(1, 1 + rounds(3, full=30))
 """In the first three, the job that outgrows the cluster is a PodGroup, a labelled gang and a plain Job."""
@@ -40,3 +47,15 @@ def test_each_command_agrees_with_the_week(tmp_path, seed):
 def test_the_week_catches_a_planted_fault(tmp_path, monkeypatch, rule, fault, command, fact):
     monkeypatch.setattr(rule, fault)
     assert fact in {each.fact for each in judge_week(3, tmp_path, [command])}
+
+
+@pytest.mark.slow(one_in=3)
+@pytest.mark.parametrize("seed", range(rounds(1, full=10)))
+def test_plan_runs_the_load_of_a_week(tmp_path, capsys, monkeypatch, seed):
+    with closing(open_new_store(tmp_path / "week.db")) as store:
+        *_, truth = Week(store, Random(seed)).play()
+    result = Ganger(capsys, monkeypatch)("--store", str(tmp_path / "week.db"), "plan", "-o", "json")
+    assert result.code == 0, result.err
+    assert min(run["jobs"] for run in json.loads(result.out)["runs"]) >= sum(
+        not each.is_too_large for each in truth.jobs
+    )

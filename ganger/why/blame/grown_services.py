@@ -17,11 +17,12 @@ from ganger.domain.findings.changes import Action, Change
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import PodAdded, PodDeleted, PodUpdated
+from ganger.domain.log.events import PodAdded, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.wanted_pods import SUMMARY
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
+from ganger.history.followed_pods import decode_in_order, follow_pods
 from ganger.history.recent_versions import RecentVersions, Version, is_dump
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
@@ -60,7 +61,7 @@ def grown_services(case: Case, stop: Callable[[], None]) -> list[Change]:
         growths = _growths_of_object(week, week.of_objects(kind, [service.key]))
         bound = [pod for pod in pods if pod.node is not None and _stays(pod)]
         changes += _changes_of(kind, service, growths, bound)
-    for service, lives in _pod_lives(case, week, without_object).items():
+    for service, lives in _dated_pods(case, week, without_object).items():
         changes += _changes_by_pods(week, service, lives)
     return sorted(changes, key=lambda change: change.position)
 
@@ -151,7 +152,7 @@ _OLD: Final = _Moment(0, 0)
 
 
 @dataclass
-class _PodLife:
+class _DatedPod:
     """A Pod that has an `end`, or a `pod` that stays. `origin` is its creation, or that of a predecessor."""
 
     origin: _Moment
@@ -160,9 +161,9 @@ class _PodLife:
     pod: Pod | None = None
 
 
-def _pod_lives(
+def _dated_pods(
     case: Case, week: RecentVersions, services: Mapping[Ref, Sequence[Pod]]
-) -> dict[Ref, list[_PodLife]]:
+) -> dict[Ref, list[_DatedPod]]:
     """Return the Pods that each service has, or has had in the week."""
     service_of = {pod.subject: service for service, pods in services.items() for pod in pods}
     for service, pods in services.items():
@@ -170,30 +171,25 @@ def _pod_lives(
             manifests = case.manifests_at([pod.manifest for pod in pods])
             owners = set(map(_owner_name, manifests.values()))
             service_of |= dict.fromkeys(_former_pods(case, week, service.namespace, owners), service)
-    lives: dict[Ref, list[_PodLife]] = defaultdict(list)
-    origins: dict[str, _Moment] = {}
-    events = week.log.events_with_their_subject(list(service_of), after=week.after, until=case.state.position)
-    for subject, stored in events:
+    history = []
+    for _, stored in week.log.events_with_their_subject(list(service_of), until=case.state.position):
         week.stop()
-        if stored.type not in ("PodAdded", "PodDeleted"):
-            continue
-        event = EVENT_READER.decode_event(stored.type, stored.line)
-        if isinstance(event.payload, PodDeleted):
-            life = _PodLife(
-                origins.pop(subject, _OLD), event.payload.node, end=_Moment(event.position, event.at)
-            )
-            lives[service_of[subject]].append(life)
-        elif week.is_creation(event, manifest_in(event)):
-            origins[subject] = _Moment(event.position, event.at, writer_of(event, None))
-    for service, pods in services.items():
-        for pod in pods:
-            life = _PodLife(origins.get(pod.subject, _OLD), pod.node)
-            if _stays(pod):
-                life.pod = pod
-            else:
-                life.end = _Moment(pod.revision, case.now)
-            lives[service].append(life)
-    return lives
+        history.append(stored)
+    events = {event.position: event for event in decode_in_order(history)}
+    followed = follow_pods(case.cluster, list(events.values()))
+    last_positions = {life.uid: position for position, (life, _) in followed.stages.items()}
+    dated: dict[Ref, list[_DatedPod]] = defaultdict(list)
+    for life in followed.lives:
+        pod = _DatedPod(_OLD, life.node)
+        if week.is_new(life.position, life.created) and (added := events.get(life.position)):
+            pod.origin = _Moment(added.position, added.at, writer_of(added, None))
+        if life.ended is None:
+            pod.pod = case.state.pods.get(life.key)
+        else:
+            pod.end = _Moment(last_positions[life.uid], life.removed or case.now)
+        if life.removed is None or last_positions[life.uid] > week.after:
+            dated[service_of[f"Pod/{life.key}"]].append(pod)
+    return dated
 
 
 def _owner_name(pod: Mapping[str, Any]) -> str:
@@ -223,7 +219,7 @@ def _former_pods(case: Case, week: RecentVersions, namespace: str, owners: set[s
             yield subject
 
 
-def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[_PodLife]) -> Iterator[Change]:
+def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[_DatedPod]) -> Iterator[Change]:
     if service.kind == "DaemonSet":
         _date_by_node(week, lives)
     else:
@@ -240,7 +236,7 @@ def _changes_by_pods(week: RecentVersions, service: Ref, lives: Sequence[_PodLif
     return _changes_of(service.kind, service, growths, [each.pod for each in staying if each.pod])
 
 
-def _date_by_node(week: RecentVersions, lives: Sequence[_PodLife]) -> None:
+def _date_by_node(week: RecentVersions, lives: Sequence[_DatedPod]) -> None:
     """Date a DaemonSet's Pod as the first on its node; on a node that joined later, as the first of all."""
     oldest_first = sorted(lives, key=lambda life: life.origin.position)
     first = oldest_first[0].origin
@@ -253,7 +249,7 @@ def _date_by_node(week: RecentVersions, lives: Sequence[_PodLife]) -> None:
         life.origin = first if has_joined else first_on_node.setdefault(life.node, life.origin)
 
 
-def _date_by_count(lives: Sequence[_PodLife]) -> None:
+def _date_by_count(lives: Sequence[_DatedPod]) -> None:
     """Date the n-th oldest Pod that stays by the creation since which the service has had n Pods.
 
     A short dip does not count, so a rollout or a replaced Pod changes no date.
