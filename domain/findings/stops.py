@@ -6,6 +6,10 @@ from typing import Final
 import msgspec
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.times import SECOND
+
+SLOW_END_US: Final = 11 * 60 * SECOND
+"""The time that a grace period may take, or that members may wait for a lost peer."""
 
 
 class StopCause(enum.StrEnum):

@@ -1,10 +1,12 @@
 """Follows the Pods and the parts of one job, group or Pod through its history."""
 
+from collections.abc import Sequence
 from functools import cached_property
 from typing import Final
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import Event, PodAdded, PodUpdated
 from ganger.domain.workloads.lives.logged_job import LoggedJob
 from ganger.domain.workloads.lives.runs import are_first_pods
 from ganger.history.excerpt import Excerpt
@@ -30,7 +32,8 @@ class FollowedJob:
         self._history = history
         self._events = of_pods = decode_in_order(history.events)
         until = excerpt.last_position
-        if excerpt.ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):  # Pods join and leave groups
+        is_group = excerpt.ref.kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
+        if is_group or _has_adopted_pods(self._events):  # its history lacks some events of its Pods
             of_pods = read_events_of(excerpt.cluster.log, pod_subjects_in(self._events), until)
         followed = follow_pods_and_their_nodes(excerpt.cluster, of_pods, until)
         positions = (event.position for event in self._events)
@@ -45,13 +48,21 @@ class FollowedJob:
 
     @property
     def known_since(self) -> int | None:
-        """Return when the log first saw the job, if the job may have had other Pods before; else None."""
+        """Return since when the log has all events of the job; None if its Pods show the time before."""
         cluster = self._excerpt.cluster
-        seen = self._history.events[0].at
-        created = self._history.created or seen
+        first = self._history.events[0]
+        seen = max(first.at, cluster.log.head_before_start().at)
+        created = self._history.created or first.at
         if seen - created < _SEEN_LATE_US:
             return None
         older = [pod for pod in self.pods if pod.created <= seen]
-        wanted = self.job.demands[0].wanted if self.job.demands else 0
-        is_known = are_first_pods(older, created, wanted or 1) and not is_dump(cluster, cluster.state)
-        return None if is_known else seen
+        was_stopped = any(sign.at <= seen for pod in older for sign in pod.signs)
+        if was_stopped or is_dump(cluster, cluster.state):
+            return seen
+        wanted = max((each.wanted or each.needs for each in self.job.demands[:1]), default=0)
+        return None if are_first_pods(older, created, wanted or 1) else seen
+
+
+def _has_adopted_pods(events: Sequence[Event]) -> bool:
+    added = {event.payload.key for event in events if isinstance(event.payload, PodAdded)}
+    return any(isinstance(event.payload, PodUpdated) and event.payload.key not in added for event in events)

@@ -35,7 +35,7 @@ def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[Ob
     """Split the events of a reused name into one ObjectLife for each object that had it, oldest first.
 
     After a deletion, the next creation starts a new object, even that of a member Pod created before its
-    group. A Pod's later events stay with the object under which it was created or bound.
+    group. A Pod's later events stay with the object under which it was created, bound or adopted.
     """
     lives = [ObjectLife()]
     life_of_pod: dict[str, ObjectLife] = {}
@@ -51,6 +51,8 @@ def split_history_by_uid(events: Iterable[StoredEvent], subject: str) -> list[Ob
             life.created = parse_rfc3339(created) if created else None
         match payload:
             case ev.PodAdded(key=pod) | ev.PodBound(pod=pod) | ev.PodPlaced(pod=pod):
+                life_of_pod[pod] = life
+            case ev.PodUpdated(key=pod) if life.uid and f'"uid":"{life.uid}"'.encode() in stored.line:
                 life_of_pod[pod] = life
             case ev.PodUpdated(key=pod) | ev.PodDeleted(key=pod):
                 life = life_of_pod.get(pod, life)

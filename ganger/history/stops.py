@@ -353,8 +353,8 @@ def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
                 subject = f"{ev.kind_of(payload)}/{payload.key}"
             case ev.ObjectObserved() if payload.kind not in (KUBE_EVENT.name, POD_STATUS.name):
                 subject = f"{payload.kind.partition('.')[0]}/{payload.key}"
-            case ev.PodUpdated(key=key, group=str(joined)) if uid := newest.get(f"Pod/{key}"):
-                objects[uid] = objects[uid]._replace(group=f"PodGroup/{joined}")
+            case ev.PodUpdated(key=key) if uid := newest.get(f"Pod/{key}"):
+                objects[uid] = _with_new_group_and_owner(objects[uid], payload)
                 continue
             case _:
                 continue
@@ -366,6 +366,17 @@ def _logged_objects(events: Iterable[ev.Event]) -> dict[str, _LoggedObject]:
         if known.is_pod != found.is_pod:  # a gang by labels has the uid of its first Pod
             objects[uid], objects[f"{uid}/gang"] = (found, known) if found.is_pod else (known, found)
     return objects
+
+
+def _with_new_group_and_owner(pod: _LoggedObject, updated: ev.PodUpdated) -> _LoggedObject:
+    """Return a Pod after a change. It stays with a group or an owner that it has lost."""
+    if updated.group is not None:
+        pod = pod._replace(group=f"PodGroup/{updated.group}")
+    if updated.object is not msgspec.UNSET:
+        metadata = msgspec.json.decode(updated.object)["metadata"]
+        if metadata.get("ownerReferences"):
+            pod = pod._replace(metadata=metadata)
+    return pod
 
 
 def _descendants(

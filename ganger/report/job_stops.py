@@ -1,18 +1,18 @@
 """The stops of a tracked job: what its row says of them, and which deleted Pods they still need."""
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
 
 from msgspec.structs import replace
 
 from ganger.domain.describing.stop_words import count_by_cause
-from ganger.domain.findings.stops import JobStops, Stop, StopDetail
+from ganger.domain.findings.stops import SLOW_END_US, JobStops, StopDetail
 from ganger.domain.job_life import JobState
 from ganger.domain.kube.times import LATEST
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US
 from ganger.domain.workloads.lives.runs import Activity, Period
-from ganger.domain.workloads.stops.merging import SLOW_END_US, merge_signs
+from ganger.domain.workloads.stops.merging import merge_signs
 from ganger.report.pod_gpus import TrackedPod
 from ganger.report.rows import DatedStop, JobRow
 from ganger.report.tracked_job import TrackedJob
@@ -39,7 +39,7 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
             at for at in row.preempted if all(abs(at - each) > LOG_DELAY_US for each in shuffles)
         ),
         stops=tuple(sorted(count_by_cause(merged).items())),
-        dated_stops=tuple(_with_lost_gpu_time(merged.stops, job.all_pods)),
+        dated_stops=tuple(_with_lost_gpu_time(merged, job.all_pods, after or 0)),
         waits_after_stops=tuple((begin, None if end == LATEST else end) for begin, end in waits),
     )
 
@@ -62,23 +62,30 @@ def _merge(job: TrackedJob, *, is_complete: bool) -> JobStops:
     )
 
 
-def _with_lost_gpu_time(stops: Sequence[Stop], pods: Iterable[TrackedPod]) -> Iterator[DatedStop]:
-    """Give each stop the GPU time of its Pods, since their binding or their last stop."""
+def _with_lost_gpu_time(known: JobStops, pods: Iterable[TrackedPod], since: int) -> Iterator[DatedStop]:
+    """Give each stop the GPU time of its Pods, since their binding or their last stop.
+
+    Where an unknown stop may have come in between, less is counted: nothing before the time `since`, and
+    nothing for a restart in place if some restarts have no time.
+    """
     by_uid = {pod.life.uid: pod for pod in pods}
     counted_until: dict[str, int] = {}
-    for stop in stops:
+    for stop in known.stops:
         own = 0
         by_claim: dict[str, int] = {}
         for uid in by_uid.keys() & stop.uids:
             for period in by_uid[uid].gpu_usage_periods():
-                length = min(period.end or stop.at, stop.at) - max(period.begin, counted_until.get(uid, 0))
+                length = min(period.end or stop.at, stop.at) - max(
+                    period.begin, counted_until.get(uid, since)
+                )
                 gpu_time = max(length, 0) * period.gpus
                 if period.claim:
                     by_claim[period.claim] = max(gpu_time, by_claim.get(period.claim, 0))
                 else:
                     own += gpu_time
             counted_until[uid] = stop.at
-        yield DatedStop(stop.at, stop.cause, own + sum(by_claim.values()))
+        is_unknown = stop.is_in_place and known.undated
+        yield DatedStop(stop.at, stop.cause, 0 if is_unknown else own + sum(by_claim.values()))
 
 
 def deleted_pods_to_keep(job: TrackedJob, now: int) -> list[TrackedPod]:

@@ -147,16 +147,21 @@ def _stops_in_window(jobs: Iterable[JobRow], first: int, last: int, now: int) ->
     stops = Counter[StopCause]()
     stopped_jobs = Counter[StopCause]()
     lost = Counter[StopCause]()
+    bounded: set[StopCause] = set()
     for job in (each for each in jobs if each.stops):
         dated = [stop for stop in job.dated_stops if first <= stop.at < last]
         is_inside = first <= job.created and (job.ended or now) < last and len(dated) == len(job.dated_stops)
         counts = dict(job.stops) if is_inside else Counter(stop.cause for stop in dated)
         stops.update(counts)
+        if job.missing_past is not None or len(job.dated_stops) < sum(count for _, count in job.stops):
+            bounded.update(counts)
         stopped_jobs.update(counts.keys())
         for stop in dated:
             lost[stop.cause] += stop.lost
     return tuple(
-        StopsInWindow(cause.value, stops[cause], stopped_jobs[cause], _to_gpu_hours(lost[cause]))
+        StopsInWindow(
+            cause.value, stops[cause], stopped_jobs[cause], _to_gpu_hours(lost[cause]), cause in bounded
+        )
         for cause in sorted(stops, key=lambda cause: (-stops[cause], cause))
     )
 

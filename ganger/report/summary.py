@@ -104,6 +104,7 @@ def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str
     causes = sorted(costly, key=lambda each: -each.gpu_hours_lost)
     if not causes:
         return
+    is_lower_bound |= any(each.at_least for each in report.stops_in_window)
     at_least = "at least " if is_lower_bound else ""
     hours = format_hours(sum(each.gpu_hours_lost for each in causes))
     parts = (f"{cause_name(StopCause(each.cause))}: {format_hours(each.gpu_hours_lost)}" for each in causes)

@@ -167,6 +167,8 @@ class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """How many jobs they stopped."""
     gpu_hours_lost: float
     """What the stopped Pods had had since their binding or their last stop, also before the window."""
+    at_least: bool = False
+    """True if `gpuHoursLost` is a lower bound, since the past of a job is missing."""
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):

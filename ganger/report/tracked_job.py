@@ -209,11 +209,11 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         lives = [pod.life for pod in self.pods.values()]
         return are_first_pods(lives, top.created, demand_of(self.parts.values(), 0).wanted)
 
-    def may_have_run_unseen(self) -> bool:
-        """Whether a failed job of a dump shows traces of a run. Its controller has deleted its other Pods."""
-        if self.life.started is not None or self.over is None:
+    def may_have_run_unseen(self, watched_since: int) -> bool:
+        """Whether a job that failed unwatched shows traces of a run. Its other Pods may be deleted."""
+        if self.life.started is not None or (self.over or LATEST) >= watched_since:
             return False
-        lives = [pod.life for pod in self.pods.values()]
+        lives = [pod.life for pod in self.all_pods]
         return bool(lives or self.signs or self.unseen_pods) and all(each.started for each in lives)
 
     def owner_job_end_time(self, pod: TrackedPod) -> int:

@@ -116,11 +116,12 @@ class TrackedPods:
 
     def _follow_owner_and_group(self, updated: ev.PodUpdated, tracked: TrackedPod) -> None:
         pod = self._state.pods[updated.key]
-        had_owner = bool(tracked.maker.owners)
-        if updated.object is not UNSET and not had_owner:
-            owners = bytes(_decode(updated.object).metadata.owners)
-            tracked.maker = _parse_owners_and_labels(owners, pod.labels)
-        if tracked.group != tracked.life.group or (tracked.maker.owners and not had_owner):
+        before = tracked.maker.owners[:1]
+        if updated.object is not UNSET:
+            maker = _parse_owners_and_labels(bytes(_decode(updated.object).metadata.owners), pod.labels)
+            if maker.owners or not before:  # an orphan stays with its job until it is adopted
+                tracked.maker = maker
+        if tracked.group != tracked.life.group or tracked.maker.owners[:1] != before:
             tracked.group = tracked.life.group
             self.reassign_pod_and_its_group(pod)
 

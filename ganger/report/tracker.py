@@ -18,7 +18,7 @@ from ganger.domain.gpus.fractions import parse_gpu_fraction, scheduler_allows_fr
 from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.messages import PREEMPTION_REASONS
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
@@ -147,8 +147,8 @@ class JobTracker:
         if not self._counts_stops:
             return row
         is_watched = bool(self._pods.seen.slack)
-        if not is_watched and job.may_have_run_unseen():
-            row = replace(row, missing_past=MissingPast(state.at, may_have_run=True))
+        if job.missing_past is None and job.may_have_run_unseen(self._kept.begins if is_watched else LATEST):
+            row = replace(row, missing_past=MissingPast(job.over or state.at, may_have_run=True))
         if is_watched and job.missing_past is not None:
             # Objects do not tell whether an earlier eviction hit any Pods, or whether it was a drain.
             return with_stops(row, job, is_complete=True, after=job.missing_past.until)
@@ -170,6 +170,8 @@ class JobTracker:
             manifest = msgspec.json.encode(manifests[node.manifest])
             self._nodes.record_node_readiness(name, manifest)
             self.follower.read_node(name, manifest)
+        for name, absence in sorted(state.absent.items()):
+            self.follower.note_deleted_node(name, absence.at)
         self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():

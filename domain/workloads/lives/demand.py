@@ -46,6 +46,10 @@ class Demand(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_service: bool = False
 
     @property
+    def needs_all(self) -> bool:
+        return 0 < self.needs == self.wanted
+
+    @property
     def has_minimum(self) -> bool:
         return self.needs not in (0, self.wanted)
 

@@ -376,7 +376,8 @@ class PodFollower:
             life.started = seen.at
         life.is_failing = bool(down)
         exits = (each.failure.ended for each in down if each.failure and each.failure.ended)
-        self._update_outage(life, min(exits, default=None))
+        starts = (each.began for each in main if each.began)
+        self._update_outage(life, min(exits, default=None) if down else max(starts, default=None))
         return life
 
     def _update_outage(self, life: PodLife, since: int | None) -> None:
@@ -410,12 +411,14 @@ class PodFollower:
                 _explain_eviction(life, trouble)
 
     def _on_node_deleted(self, deleted: ev.NodeDeleted) -> None:
-        now = self.seen.at
+        self.note_deleted_node(deleted.key, self.seen.at)
+
+    def note_deleted_node(self, node: str, now: int) -> None:
         for name, each in list(self.nodes.items()):
             if each.deleted is not None and now - each.deleted > _DELETED_NODE_US:
                 del self.nodes[name]
-        before = self.nodes.get(deleted.key, _NO_TROUBLE)
-        self.nodes[deleted.key] = msgspec.structs.replace(before, lost=before.lost or now, deleted=now)
+        before = self.nodes.get(node, _NO_TROUBLE)
+        self.nodes[node] = msgspec.structs.replace(before, lost=before.lost or now, deleted=now)
 
     def _on_cluster_observed(self, observed: ev.ClusterObserved) -> None:
         self.seen = seen_time_in(observed, self.seen.at)

@@ -4,8 +4,8 @@ The Pods are counted at each time at which a count changes. A Pod that has succe
 Pod that went down in a stop counts only until that stop, however long it takes to end.
 
 1. A job waits from its creation until the Pods that it needs run at the same time.
-2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it needs only
-   as many Pods as have run, and none that it wants after scaling up or for its next completion.
+2. It then runs until it falls below what it needs, or has no running Pod. Without a minimum, it does not
+   need the Pods that it wants after scaling up, and the Pod of a further completion only needs a node.
    A service that loses some of its Pods without a stop, as in a rollout, goes on running.
 3. After that it waits again, unless a user has suspended it, or it is only being taken down.
 """
@@ -13,17 +13,17 @@ Pod that went down in a stop counts only until that stop, however long it takes 
 import enum
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, takewhile
 from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.findings.stops import Stop
+from ganger.domain.findings.stops import SLOW_END_US, Stop
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.lives.demand import Demand
 from ganger.domain.workloads.lives.members import members_of
-from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, PodLife
+from ganger.domain.workloads.lives.pod_life import PodLife
 
 ONE_POD_IS_ENOUGH: Final = (Demand(needs=1),)
 
@@ -144,7 +144,7 @@ class JobLife(NamedTuple):
     def stops_with_run_times(self, *, is_complete: bool) -> Iterator[Stop]:
         """Yield the stops, each with the time since the job's last start or stop.
 
-        Unless the source `is_complete`, a stop outside the known runs keeps the time of its own Pod.
+        Unless the source `is_complete`, the runs may lack Pods, and can only shorten the stop's own estimate.
         """
         run_times = {}
         for run in self.runs():
@@ -153,16 +153,18 @@ class JobLife(NamedTuple):
                 run_times[stop] = max(stop.at - since, 0)
                 since = stop.at
         for stop in self.stops:
-            is_known = stop.ran_for is not None and (is_complete or stop in run_times)
-            yield replace(stop, ran_for=run_times.get(stop)) if is_known else stop
+            if stop.ran_for is None:
+                yield stop
+            elif is_complete:
+                yield replace(stop, ran_for=run_times.get(stop))
+            else:
+                yield replace(stop, ran_for=min(stop.ran_for, run_times.get(stop, LATEST)))
 
 
 def _outlasts(run: Run, pause: Sequence[Period]) -> bool:
-    """Whether a job kept its nodes in a pause, and was not stopped, as when a node was silent for a time."""
+    """Whether a job kept some nodes in a pause, and was not stopped, as when a node was silent for a time."""
     was_stopped = bool(run.stops) and run.stops[-1].at >= run.ended - _REACTION_US
-    # Pods have their own watch, so the log can see them go just before their job is scaled down.
-    is_blink = length_of(pause) < LOG_DELAY_US and all(each.is_partial for each in pause)
-    return not was_stopped and (is_blink or all(each.activity is Activity.STARTS for each in pause))
+    return not was_stopped and all(each.is_partial or each.activity is Activity.STARTS for each in pause)
 
 
 def length_of(periods: Iterable[Period], now: int = LATEST) -> int:
@@ -276,6 +278,7 @@ class _Sweep:
         self._stops = stops
         self._started_by = LATEST if started_by is None else started_by
         self._counts = [0] * len(_COUNTERS)
+        self._first_size = 0
         self._most_done = 0
         """The most Pods that have run or succeeded at once."""
         self._periods: list[Period] = []
@@ -290,9 +293,12 @@ class _Sweep:
         has_enough = running + succeeded >= needed
         if self.started is None and (has_enough or at >= self._started_by):
             self.started = at
+            self._first_size = needed
             has_enough = True
         if self.bound is None and (has_nodes or has_enough):
             self.bound = at
+        if succeeded and demand.needs_all and bound < min(active, demand.needs, self._first_size):
+            has_nodes = has_enough = False  # the Pod of a further completion is pending
         if demand.is_service and running and not has_enough and self._is_rollout(at):
             self._most_done = running + succeeded
             has_enough = True
@@ -300,6 +306,8 @@ class _Sweep:
             activity = Activity.RUNS
         else:
             activity = self._activity_between_runs(demand, has_nodes=has_nodes)
+        if demand.is_paused or demand.is_scaled_to_zero:
+            self._backdate_pause(activity, at)
         if self._periods:
             self._periods[-1].until = at
         is_partial = bound > 0 and (bound < active or not has_nodes)
@@ -309,8 +317,19 @@ class _Sweep:
         """Whether a running service lacks Pods for another reason than a stop."""
         if not (self._periods and self._periods[-1].activity is Activity.RUNS):
             return False
-        earlier = bisect_left(self._stops, at - _REACTION_US, key=_time_of)
-        return earlier == bisect_right(self._stops, at + SECOND, key=_time_of)
+        return not self._was_stopped(at, at)
+
+    def _was_stopped(self, since: int, until: int) -> bool:
+        """Whether a stop came in a period, or just before it."""
+        earlier = bisect_left(self._stops, since - _REACTION_US, key=_time_of)
+        return earlier < bisect_right(self._stops, until + SECOND, key=_time_of)
+
+    def _backdate_pause(self, pause: Activity, at: int) -> None:
+        """Let a user's pause begin when the Pods were deleted, since the log may have seen it late."""
+        before = list(takewhile(lambda each: each.activity is Activity.LACKS_PODS, reversed(self._periods)))
+        if before and not self._was_stopped(before[-1].since, at):
+            for period in before:
+                period.activity = pause
 
     def _needed_pods(self, demand: Demand) -> int:
         """Return how many Pods must run or have succeeded."""
@@ -335,7 +354,7 @@ class _Sweep:
         return Activity.LACKS_PODS if self._most_done and not has_nodes else Activity.IDLE
 
     def finish(self, over: int | None) -> list[Period]:
-        """Return the periods. A job whose lost Pods were never replaced has not waited for them."""
+        """Return the periods. A job that ends soon after it has lost Pods has not waited for new Pods."""
         periods = self._periods
         if over is None and self._has_ended_with_its_pods():
             over = periods[-1].since
@@ -344,11 +363,10 @@ class _Sweep:
         over = max(over, self.started or periods[0].since)
         periods = [each for each in periods if each.since <= over]
         periods[-1].until = over
-        for period in reversed(periods):
-            if period.activity is Activity.LACKS_PODS:
+        last = list(takewhile(_is_taken_down, reversed(periods)))
+        if length_of(each for each in last if each.is_wait) <= SLOW_END_US:
+            for period in (each for each in last if each.activity is Activity.LACKS_PODS):
                 period.activity = Activity.IDLE
-            elif period.since < period.until and period.activity is not Activity.IDLE:
-                break
         return [*periods, Period(over, LATEST, Activity.IDLE, 0, is_partial=False)]
 
     def _has_ended_with_its_pods(self) -> bool:
@@ -357,3 +375,7 @@ class _Sweep:
         if self._counts[_ACTIVE] or demand.has_controller or demand.is_held:
             return False
         return self.bound is not None or not demand.needs
+
+
+def _is_taken_down(period: Period) -> bool:
+    return period.activity in (Activity.LACKS_PODS, Activity.IDLE) or period.since == period.until

@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.stops import (
     FAILURES,
     PREEMPTIONS,
+    SLOW_END_US,
     JobStops,
     Stop,
     StopCause,
@@ -33,8 +34,6 @@ from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 _SAME_MOMENT_US: Final = 2 * SECOND
 """Kubernetes gives most times in whole seconds, and programs write an Event after they act."""
 _SAME_STOP_US: Final = 60 * SECOND
-SLOW_END_US: Final = 11 * 60 * SECOND
-"""The time that a grace period may take, or that members may wait for a lost peer."""
 _NEVER: Final = 2**63
 
 _DISRUPTIONS: Final = (

@@ -1,13 +1,19 @@
 """A history as a story: few items, and for each wait its length, its findings and the jobs in the way."""
 
 from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
+from typing import Final
 
 from ganger.domain.describing.stop_words import count_by_cause, describe_causes
-from ganger.domain.findings.phrase import Audience, always_visible
+from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.stops import JobStops
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import count_noun
+from ganger.domain.log.events import ObjectObserved
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.history.excerpt import Excerpt
+from ganger.history.followed_pods import decode_in_order
 from ganger.history.lives import ObjectLife
 from ganger.history.read_object_changes import LifecycleChange
 from ganger.why.answer.shown_stops import render_stops
@@ -17,6 +23,8 @@ from ganger.why.story.past_job import PastJob
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.steps import StoryStep
 from ganger.why.story.summary import summarize_life
+
+_JOB: Final = BatchJobReader.declared
 
 
 def build_story_page(
@@ -85,6 +93,8 @@ def _recording_gap_items(past: PastJob) -> Iterator[StoryItem]:
 
 def _story_summary(past: PastJob, stops: JobStops) -> str:
     lives = past.excerpt.object_lifetimes
+    if past.excerpt.ref.kind in REPEATING_KINDS:
+        return _summary_of_newest_job(past.excerpt, lives[-1])
     followed = past.followed(lives[-1])
     life = past.job_life(lives[-1])
     text = summarize_life(life, past.excerpt.end_time, known_since=followed.known_since)
@@ -95,3 +105,16 @@ def _story_summary(past: PastJob, stops: JobStops) -> str:
     ):
         text += f"; of the time before {rfc3339(first.at)}, the log has only some events"
     return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"
+
+
+def _summary_of_newest_job(cron_job: Excerpt, life: ObjectLife) -> str:
+    """Return the summary of a CronJob. Each of its Jobs has its own life, and its stops are the newest's."""
+    observed = (event.payload for event in decode_in_order(life.events))
+    keys = [each.key for each in observed if isinstance(each, ObjectObserved) and each.kind == _JOB.name]
+    if not keys:
+        return "has no Job in the log"
+    *_, newest = dict.fromkeys(keys)
+    job = Ref.parse(f"{_JOB.kind.name}/{newest}")
+    past = PastJob(replace(cron_job, ref=job, uid=None))
+    summary = _story_summary(past, past.stops_of(past.excerpt.object_lifetimes[-1]))
+    return f"last created Job {job.name}, which {summary}"

@@ -29,9 +29,10 @@ def summarize_life(life: JobLife, now: int, *, known_since: int | None = None) -
     is_running = last.activity is Activity.RUNS
     if known_since is not None and waited + ran < SECOND:
         return "waits" if last.is_wait else "runs" if is_running else "neither waits nor runs"
-    starts = len(life.runs())
-    if life.started is not None and not starts:
-        return "has started, but the log lacks its Pods"
+    runs = life.runs()
+    starts = sum(run.ended >= begin for run in runs)
+    if life.started is not None and not runs and not last.is_wait:
+        return "has started, but the log shows no time in which all its Pods ran"
     first = _describe_wait_and_run(
         waited, ran, starts, is_running=is_running, is_waiting=last.is_wait, is_seen_late=bool(known_since)
     )
@@ -81,7 +82,8 @@ def _describe_wait_and_run(
     if not starts:
         if is_waiting:
             return f"has waited at least {wait}" if waited >= SECOND else "waits"
-        return f"waited {wait}, and never started" if waited >= SECOND else "never started"
+        outcome = "ended" if is_seen_late else "never started"
+        return f"waited {wait}, and {outcome}" if waited >= SECOND else outcome
     if waited >= SECOND:
         first = f"waited {wait}, and "
     elif is_seen_late:

@@ -225,7 +225,7 @@ def test_story_reports_time_below_minimum_and_min_count_change(world):
     world.apply(group("g", 1), wait=60)
     summary, *rows = world.texts()
     assert (
-        summary == "waited 2m, and has run 2 times, for at least 2m in all; "
+        summary == "waited 2m, and has run for at least 2m; "
         "the wait includes 2m after its first start; "
         "for 2m, only some of its Pods had nodes"
     )
