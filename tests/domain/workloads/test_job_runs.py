@@ -26,11 +26,11 @@ def wants(pods, since=0, needs=0, **fields):
 
 CASES = {
     "a replacement": (
-        [pod("a", 0, 1), pod("b", 0, 2, 10), pod("c", 11, 15)],
+        [pod("a", 0, 1), pod("evicted", 0, 2, 10), pod("c", 11, 15)],
         [wants(2)],
         [(2, 10), (15, None)],
     ),
-    "no object": ([pod("a", 0, 1), pod("b", 0, 2, 10), pod("c", 11, 15)], [], [(2, 10), (15, None)]),
+    "no object": ([pod("a", 0, 1), pod("evicted", 0, 2, 10), pod("c", 11, 15)], [], [(2, 10), (15, None)]),
     "never together": ([pod("a", 0, 1, 5), pod("b", 0), pod("c", 6, 7)], [wants(2)], []),
     "uneven ends": ([pod("a", 0, 1, 5, has_succeeded=True), pod("b", 0, 1)], [wants(2)], [(1, None)]),
     "its minimum stays": ([pod("a", 0, 1, 5), pod("b", 0, 2)], [wants(2, needs=1)], [(1, None)]),
@@ -49,7 +49,8 @@ CASES = {
 @pytest.mark.parametrize(("pods", "demands", "runs"), CASES.values(), ids=CASES)
 def test_runs(pods, demands, runs):
     expected = [(started * MINUTE, ended * MINUTE if ended else LATEST) for started, ended in runs]
-    assert [run[:2] for run in job_life(pods, demands, created=0).runs()] == expected
+    stops = [Stop(at=each.ended, cause=StopCause.EVICTED) for each in pods if each.name == "evicted"]
+    assert [run[:2] for run in job_life(pods, demands, stops, created=0).runs()] == expected
 
 
 def test_a_run_ends_at_its_stop_and_a_suspension_ends_the_wait():
