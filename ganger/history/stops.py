@@ -241,7 +241,8 @@ class _StopReader:
             find_preemptor=self._find_preemptor,
         )
         life = job.life([each for each in lives if each.phase], merged.stops)
-        stops = tuple(life.stops_with_run_times(is_complete=merged.is_complete))
+        seen_since = job.demands[0].since if job.demands else 0
+        stops = tuple(life.stops_with_run_times(seen_since, is_complete=merged.is_complete))
         return replace(merged, stops=stops, pods_deleted_since=_count_deleted_after(stops, lives))
 
     def _events_of_parts(

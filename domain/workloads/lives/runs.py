@@ -141,10 +141,11 @@ class JobLife(NamedTuple):
             if stops and self.started is not None and since >= self.started:
                 yield max(stops[0].at, since), until
 
-    def stops_with_run_times(self, *, is_complete: bool) -> Iterator[Stop]:
+    def stops_with_run_times(self, seen_since: int, *, is_complete: bool) -> Iterator[Stop]:
         """Yield the stops, each with the time since the job's last start or stop.
 
-        Unless the source `is_complete`, the runs may lack Pods, and can only shorten the stop's own estimate.
+        Unless the source `is_complete`, the runs may lack Pods. Then they can only shorten the estimate of
+        a stop outside of them, or before `seen_since`, when the log first saw the job.
         """
         run_times = {}
         for run in self.runs():
@@ -155,7 +156,7 @@ class JobLife(NamedTuple):
         for stop in self.stops:
             if stop.ran_for is None:
                 yield stop
-            elif is_complete:
+            elif is_complete or (stop in run_times and stop.at > seen_since):
                 yield replace(stop, ran_for=run_times.get(stop))
             else:
                 yield replace(stop, ran_for=min(stop.ran_for, run_times.get(stop, LATEST)))
