@@ -121,7 +121,7 @@ class JobListPage:
         return {
             "total": len(waiting),
             "unchecked": jobs.unchecked,
-            "verb": jobs.verb,
+            "state_text": jobs.state_text,
             "has_read_pods": jobs.has_read_pods,
             "if_empty": jobs.empty_message,
             "not_looked_at": jobs.not_looked_at,

@@ -1,5 +1,6 @@
 """The listing of the scheduling queue: what waits, in which state and place, since when, and for what."""
 
+import re
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -159,6 +160,10 @@ def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
                 f"{_requested_resources_clause(state, entity)} freed, "
                 "or a Pod or namespace changes that its affinity or spread rules select"
             )
+
+
+def without_reserved_nodes_clause(note: str) -> str:
+    return re.sub(r"; it has reserved [\d,]+ nodes?", "", note)
 
 
 def _reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:

@@ -254,6 +254,7 @@ class ObservedChange(NamedTuple):
     preemptors: tuple[Ref, ...] = ()
     is_noise: bool = False
     pod_problems: frozenset[PodProblem] = frozenset()
+    wanted_pods: int | None = None
 
 
 class ObservedChangeDescriber:
@@ -350,6 +351,7 @@ class ObservedChangeDescriber:
             ", ".join(steps),
             bool(facts.suspended or facts.failed),
             turn=_lifecycle_change_between(before, facts),
+            wanted_pods=_wanted_pod_count(facts),
         )
 
     def _format_ref(self, ref: Ref) -> str:
@@ -366,7 +368,7 @@ def _describe_first_version(manifest: Mapping[str, Any]) -> str:
 
 def _describe_job_status_changes(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
     """Yield phrases for what changed in a job: its Pod count, suspension, failure or success."""
-    if before is None or _wanted_pod_count(before) != _wanted_pod_count(now):
+    if before is None or (not now.failed and _wanted_pod_count(before) != _wanted_pod_count(now)):
         yield f"wants {count_noun(_wanted_pod_count(now), 'Pod')}"
     if bool(now.suspended) != bool(before and before.suspended):
         yield "suspended" if now.suspended else "resumed"

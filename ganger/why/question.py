@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.describing.queue_listing import without_reserved_nodes_clause
 from ganger.domain.describing.stop_words import describe_last_eviction
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Stage
@@ -189,7 +190,11 @@ def _without_own_reservations(before: Conclusions) -> Conclusions:
     from ganger.why.checks.scheduling.own_reservation import OwnReservationCheck
 
     findings = tuple(each for each in before.findings if each.code not in OwnReservationCheck.codes)
-    return replace(before, findings=findings)
+    notes = tuple(
+        tuple(without_reserved_nodes_clause(part) if isinstance(part, str) else part for part in note)
+        for note in before.status.notes
+    )
+    return replace(before, findings=findings, status=replace(before.status, notes=notes))
 
 
 def _object_conclusions(

@@ -278,3 +278,16 @@ def test_the_resumption_of_a_volcano_job_is_no_stop(cluster, ask):
     for told in answers(ask, "vcjob/train"):
         assert "has started" in told
         assert "Stopped" not in told
+
+
+def test_a_failed_job_points_to_its_evicted_pod_and_not_to_a_peer(cluster, ask):
+    job = Pair(cluster, "train")
+    evicted, peer = job.pods[0], job.pods[1]
+    cluster.wait(1200)
+    end_by_kubelet("Evicted", EMPTY_DIR, cluster, evicted)
+    cluster.wait(5)
+    cluster.end_pod(peer, 1, "Error")
+    cluster.set_condition(job.job, "Failed", True, "FailedIndexes")
+    for text in answers(ask):
+        assert f"kubectl describe pod {name_of(evicted)}" in text
+        assert name_of(peer) not in text

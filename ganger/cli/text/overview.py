@@ -23,7 +23,7 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
     page, count = TextLines(screen), len(jobs.items)
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
-        page.add_line(f"{count_noun(count, 'job')}{where} {jobs.verb} started")
+        page.add_line(f"{count_noun(count, 'job')}{where} {jobs.state_text}")
     else:
         has_more = where and jobs.has_read_pods and not jobs.is_restricted
         page.add_line(jobs.empty_message, " `-A` asks about all namespaces." if has_more else "")

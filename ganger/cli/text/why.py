@@ -39,6 +39,7 @@ from ganger.why.answer.headline import (
     agreement_text_by_quote,
     format_pod_counts,
     headline_of,
+    note_not_yet_shown,
     waits_or_may_not_run,
 )
 from ganger.why.answer.wait_lines import (
@@ -119,7 +120,7 @@ def _add_causes_and_remedies(
     if in_doubt:
         add_quoted_messages(page, answer if is_whole else answer.before or answer, budget, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
-        page.add_labelled_lines("Now", wrap_lines(answer.note, page.fact_width, most))
+        page.add_labelled_lines("Now", wrap_lines(note_not_yet_shown(answer), page.fact_width, most))
     if answer.evicted is not None and not is_whole and not has_stop_line:
         page.add_labelled(*_eviction_label_and_text(answer, answer.evicted, exact=False))
     page.add_labelled_lines(
@@ -174,7 +175,7 @@ def _add_queue_and_wait_status(page: TextLines, explanation: Explanation, *, pas
         and not explanation.placed
         and (past or explanation.note not in headline_of(explanation).clauses)
     ):
-        page.add_field_if_set("Then" if past else "Now", explanation.note)
+        page.add_field_if_set("Then" if past else "Now", note_not_yet_shown(explanation))
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
         queued = format_subject(explanation.entity), describe_wait_time_and_attempts(explanation, exact=exact)
         page.add_field_if_set("Queued as", ", ".join(filter(None, queued)))

@@ -159,7 +159,8 @@ def _is_object_waiting(answer: Brief) -> bool:
 
 def describe_job_state(answer: Brief) -> str:
     """Return the words that follow the name of a job, such as `has not started`."""
-    if answer.verdict is VerdictKind.DELETED and not answer.started:
+    is_deletion_the_cause = any(each.code == Code.CONTROLLER_DELETED for each in answer.findings[:1])
+    if (answer.verdict is VerdictKind.DELETED or is_deletion_the_cause) and not answer.started:
         return "is deleted"
     if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
         return "has finished"
@@ -190,11 +191,19 @@ def _describe_object_state(answer: Brief) -> str:
     return state + ("; cannot tell whether it runs" if answer.started is None else ", but does not run")
 
 
+def note_not_yet_shown(answer: Brief) -> str:
+    """Return the answer's note; empty if it only repeats the finding that the job is deleted."""
+    deletions = (each.text for each in answer.findings if each.code == Code.CONTROLLER_DELETED)
+    return "" if answer.note in deletions else answer.note
+
+
 def format_pod_counts(answer: Brief) -> str:
     """Return text like `4 wanted, 2 created, 2 bound, 2 running`; empty for no job or unread Pods."""
     job = answer.job
     if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
         return ""
+    if answer.verdict is VerdictKind.DELETED and not (job.created or job.failed):
+        return ""  # Pods that it has orphaned may still run
     wanted = "" if job.wanted is None else f"{job.wanted} wanted, "
     failed = f"{job.failed} failed, " if job.failed else ""
     return f"{wanted}{job.created + job.failed} created, {failed}{job.bound} bound, {job.running} running"

@@ -80,6 +80,8 @@ def conclude_from_stops(case: Case, findings: Sequence[Finding], outlook: Outloo
 
 def was_interrupted(case: Case) -> bool:
     """Return True if Pods of the job were deleted from their nodes, or it was suspended after its start."""
+    if any(pod.deletion and pod.bound_to and pod.phase != "Pending" for pod in case.job.pods):
+        return True
     if case.stops.pods_deleted_since or case.stops.is_complete:
         return case.stops.pods_deleted_since > 0
     jobs = (part.manifest for part in case.job.parts if part.ref.kind == "Job" and part.manifest)

@@ -17,6 +17,11 @@ def has_failed_without_survivors(job: JobView) -> bool:
     return all(pod.terminal for pod in job.pods) and any(pod.phase == "Failed" for pod in job.pods)
 
 
+def has_failed_part(job: JobView) -> bool:
+    """Return True if the status of the job, or of a job that it owns, says that it has failed."""
+    return any(part.facts and part.facts.failed for part in job.parts)
+
+
 def describe_failed_pods(job: JobView) -> str:
     """Return a clause such as `its 3 Pods have failed`, for a job whose Pods have all ended."""
     failed = sum(pod.phase == "Failed" for pod in job.pods)

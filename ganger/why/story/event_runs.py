@@ -219,7 +219,7 @@ class EventRun:
 
     @cached_property
     def similarity_key(self) -> Hashable:
-        """Return a key that is equal for runs that differ only in numbers and names, but not groups."""
+        """Return a key shared by runs that differ only in numbers and names, but not groups or sizes."""
         first = self.payloads[0]
         if self.is_of_others:
             return self.first.type
@@ -233,8 +233,9 @@ class EventRun:
             )
         if self.found is not None:
             return self.first.type, attempt_likeness(self.found)
-        words = summarize_event(first, "") if self.change is None else self.change.text
-        return self.first.type, general_words(words)
+        if self.change is None:
+            return self.first.type, general_words(summarize_event(first, ""))
+        return self.first.type, general_words(self.change.text), self.change.wanted_pods
 
     @property
     def usable_nodes(self) -> int | None:

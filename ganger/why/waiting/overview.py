@@ -32,7 +32,9 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
 from ganger.store.skipped_damage import skipping_damage
 from ganger.why.answer.outlook import lasting_cause_first, with_outlook
+from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.case.case import Case
+from ganger.why.case.failed_pods import has_failed_part
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
@@ -175,7 +177,15 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         findings=tuple(render_finding(each, audience) for each in findings),
         outlook=prospect.outlook,
         object=_object_to_ask_about(case),
+        may_have_run=_may_have_run(case) or UNSET,
     )
+
+
+def _may_have_run(case: Case) -> bool:
+    job = case.job
+    has_started_pods = any(pod.bound_to and pod.phase != "Pending" for pod in job.pods)
+    counts_failed_pods = any(part.facts and part.facts.failed_pods for part in job.parts)
+    return has_started_pods or counts_failed_pods or has_failed_part(job) or was_interrupted(case)
 
 
 def _build_unchecked_job(case: Case, failure: Finding) -> UnstartedJob:

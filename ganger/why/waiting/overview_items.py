@@ -30,6 +30,8 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """When the job began to wait, in RFC 3339. None if its objects do not show that."""
     outlook: Outlook | UnsetType = UNSET
     """Whether waiting can be enough. An older server leaves it out."""
+    may_have_run: bool | UnsetType = UNSET
+    """True if the job's status or Pods suggest that it has run. Its history is not read for that."""
 
     @property
     def code(self) -> str:
@@ -83,8 +85,11 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         return guessed_gpu_shares_note(name for each in self.items for name in each.unknown_shares or ())
 
     @property
-    def verb(self) -> str:
-        """Return the verb for `N jobs … started`: `has not`, `have not` or `may not have`."""
+    def state_text(self) -> str:
+        """Return the words after `3 jobs`, such as `have not started`."""
+        may_have_run = any(each.may_have_run for each in self.items)
         if all(each.started is None for each in self.items):
-            return "may not have"
-        return by_count(len(self.items), "has not", "have not")
+            return "may not be running" if may_have_run else "may not have started"
+        if may_have_run:
+            return by_count(len(self.items), "does not run", "do not run")
+        return by_count(len(self.items), "has not started", "have not started")

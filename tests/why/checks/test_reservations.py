@@ -255,3 +255,4 @@ def test_nothing_is_reserved_for_a_deleted_gang(ask):
         told = ask(cluster, subject)
         assert told.verdict == "Deleted"
         assert "reserved" not in render_why(told, level=1).plain
+        assert "reserved" not in render_why(told, level=2).plain

@@ -174,9 +174,10 @@ class BatchJobReader(JobReader):
 
     def parse_job(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = name_spec_and_status(manifest)
-        number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
+        succeeded = status.number("succeeded", 0)
+        number = parallel_pod_count(spec, succeeded, _count_failed_indexes(status))
         if failed := status.first_true_condition(self.controller, *_FAILED):
-            number = parallel_pod_count(spec)  # as for a new submission
+            number = parallel_pod_count(spec, succeeded)  # its failed indexes are still to be done
         suspended = spec.path_if_true("suspend")
         manager, ready = spec.non_default_managed_by(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")

@@ -2,10 +2,11 @@
 
 from itertools import takewhile
 
-from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.stops import FAILURES, Stop
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters.kubelet import OOM_KILLED
 from ganger.why.case.case import Case
 from ganger.why.checks.started import failing_containers
@@ -50,13 +51,28 @@ def first_pod_of(case: Case, stop: Stop) -> Pod | None:
     return next((pod for pod in case.job.pods if pod.uid == stop.pod_uid), None)
 
 
+def stop_of_first_failed_pod(case: Case) -> Stop | None:
+    """Return the first failure, or else the last stop if it has left a failed Pod, as an eviction can."""
+    if failure := case.cached(first_failure):
+        return failure
+    failed = {pod.uid for pod in case.job.pods if pod.phase == "Failed"}
+    last = (case.original or case).read_stops().stops[-1:]
+    return next((stop for stop in last if stop.pod_uid in failed), None)
+
+
 def logs_of_first_failure(case: Case, *, otherwise: Pod) -> tuple[str, ...]:
     """Return the command for the log of the first failed Pod; of `otherwise` if it is gone or runs again."""
-    stop = case.cached(first_failure)
+    stop = stop_of_first_failed_pod(case)
     pod = None if stop is None else first_pod_of(case, stop)
     if pod is None or not pod.terminal:
         pod = otherwise
+    if is_evicted_by_kubelet(case, pod):  # the kubelet removes its containers, and with them the logs
+        return (kubectl_on_object("describe", Ref.parse(pod.subject)),)
     return (kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),)
+
+
+def is_evicted_by_kubelet(case: Case, pod: Pod) -> bool:
+    return (stored_trouble_status(case.state, pod) or {}).get("reason") == "Evicted"
 
 
 def name_first_pod(case: Case, stop: Stop) -> Phrase:

@@ -11,6 +11,7 @@ from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
+from ganger.why.case.failed_pods import has_failed_part
 
 
 class PodFault(NamedTuple):
@@ -66,8 +67,15 @@ def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]])
 
 def describe_pod_count(case: Case, count: int) -> str:
     """Return a subject such as `2 of its 4 Pods`, `its 4 Pods` or `its Pod`."""
-    total = case.job.wanted or len(case.job.pods)
+    total = total_pod_count(case.job)
     return "it" if case.ref.kind == "Pod" and count >= total else its_pods_clause(count, total)
+
+
+def total_pod_count(job: JobView) -> int:
+    """Return how many Pods the job wants; all its Pods if it has failed after some had succeeded."""
+    if has_failed_part(job) and any(pod.phase == "Succeeded" for pod in job.pods):
+        return len(job.pods)
+    return job.wanted or len(job.pods)
 
 
 def untested_remedy(kind: RemedyKind, text: str, *commands: str) -> tuple[Remedy, ...]:

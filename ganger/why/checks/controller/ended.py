@@ -17,7 +17,6 @@ from ganger.domain.log.events import ObjectGone
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
-from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters import kubelet
 from ganger.domain.workloads.stops.pod_names import PodNames
 from ganger.history.history import newest_event_of
@@ -25,9 +24,11 @@ from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.first_failure import (
     first_failure,
+    is_evicted_by_kubelet,
     is_member_still_down,
     logs_of_first_failure,
     name_first_pod,
+    stop_of_first_failed_pod,
 )
 from ganger.why.checks.common.job_parts import metadata_of, parsed_top_level_job, unfinished_job_objects
 from ganger.why.checks.common.node_health import stuck_pod_remedies
@@ -182,7 +183,7 @@ def _failure_clauses(case: Case, part: JobPart, quote: Quoted) -> Iterator[Phras
         yield (f"{quote.by} refuses its spec as invalid",)
     if failed := _failed_pods(case):
         which: Phrase = (f"the newest is {failed[-1].name}",)
-        if len(failed) > 1 and (stop := case.cached(first_failure)):
+        if len(failed) > 1 and (stop := stop_of_first_failed_pod(case)):
             which = ("in its last run, ", *name_first_pod(case, stop), " failed first")
         yield f"{count_noun(len(failed), 'Pod')} failed; ", *which
 
@@ -197,8 +198,18 @@ def _failed_pods(case: Case) -> list[Pod]:
     return sorted(failed, key=lambda pod: (pod.created_us, pod.key))
 
 
+def _starts_its_next_job(case: Case) -> bool:
+    reader = case.job.parts[0].reader
+    return reader is not None and reader.repeats
+
+
+def _run_again(case: Case) -> Phrase:
+    top = case.job.parts[0].ref
+    return ("let ", top, " start its next Job") if _starts_its_next_job(case) else ("submit ", top, " again")
+
+
 def _resubmission(case: Case) -> Remedy:
-    again = ("submit ", case.job.parts[0].ref, " again")
+    again = _run_again(case)
     if case.job.pending:
         return Remedy(kind=Fix.RESUBMIT, phrase=("make room for all its Pods, and then ", *again))
     remedy = Remedy(kind=Fix.RESUBMIT, phrase=("remove the cause of the failure, and ", *again))
@@ -261,7 +272,7 @@ def failure_after_start(case: Case) -> Stop | None:
 def _is_reported_at_startup(case: Case, stop: Stop) -> bool:
     """Return True if the kubelet's eviction has a finding of its own, since the Pod is still there."""
     pods = (pod for pod in case.job.pods if pod.uid == stop.pod_uid and pod.deletion is None)
-    return any((stored_trouble_status(case.state, pod) or {}).get("reason") == "Evicted" for pod in pods)
+    return any(is_evicted_by_kubelet(case, pod) for pod in pods)
 
 
 def _counts_evictions(part: JobPart) -> bool:
@@ -269,7 +280,7 @@ def _counts_evictions(part: JobPart) -> bool:
 
 
 def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
-    again = ("submit ", case.job.parts[0].ref, " again")
+    again = _run_again(case)
     # Neither a failed container nor a reboot sets DisruptionTarget.
     can_be_ignored = stop.cause not in FAILURES and stop.detail != StopDetail.REBOOT
     if _counts_evictions(part) and can_be_ignored and stop.cause not in _CURED_IN_TEMPLATE:
@@ -281,11 +292,12 @@ def _resubmission_after(case: Case, part: JobPart, stop: Stop) -> Remedy:
 def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:
     when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
     detail: Phrase = ("the time for which its Pods wait counts, too",)
-    remedy = "submit it again with a larger activeDeadlineSeconds"
+    again = _run_again(case) if _starts_its_next_job(case) else ("submit it again",)
+    remedy: Phrase = (*again, " with a larger activeDeadlineSeconds")
     if quote and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
         pod, quote = gone
         detail = (pod, " is deleted, and the last word about it was a warning")
-        remedy = "remove the cause of that warning, and submit it again"
+        remedy = ("remove the cause of that warning, and ", *again)
     return Finding(
         code=Code.CONTROLLER_DEADLINE_EXCEEDED,
         status=Effect.BLOCKS,
@@ -295,7 +307,7 @@ def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote
             detail,
         ),
         said=quote,
-        remedies=(Remedy(kind=Fix.RESUBMIT, phrase=(remedy,)),),
+        remedies=(Remedy(kind=Fix.RESUBMIT, phrase=remedy),),
         results_from=(Stage.STARTUP, Code.CONTROLLER_MISSED_RUNS) if quote else (),
     )
 

@@ -22,6 +22,7 @@ from ganger.why.checks.common.pod_faults import (
     PodFault,
     describe_pod_count,
     findings_from_pod_faults,
+    total_pod_count,
     untested_remedy,
 )
 from ganger.why.checks.common.stop_cures import cure_for, restart_rule_cure
@@ -46,7 +47,7 @@ class CrashAtStartCheck(StartupCheck):
 
     def run(self, case: Case) -> Iterable[Finding]:
         crashes = self.find_faults(case)
-        has_peers = (case.job.wanted or len(case.job.pods)) > 1
+        has_peers = total_pod_count(case.job) > 1
         if crashes and has_peers and (stop := case.cached(first_failure)):
             return _findings_led_by(case, stop, crashes)
         return findings_from_pod_faults(case, crashes)
