@@ -38,7 +38,7 @@ from ganger.domain.workloads.stops.signs import POD_COLLECTOR, SubjectSign, sign
 from ganger.history.followed_pods import UNREAD_TYPES, decode_in_order, follow_pods_and_their_nodes
 from ganger.history.gaps import gaps_between, has_lost_pods
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH, owner_subjects, pods_named_after
-from ganger.history.lives import log_subject_of_job
+from ganger.history.lives import descendant_group_events, log_subject_of_job
 from ganger.history.preemptors import find_preemptor
 from ganger.history.read_object_changes import DeclaredKinds
 from ganger.history.recent_versions import is_dump
@@ -170,6 +170,10 @@ class _StopReader:
         )
         subjects = {*(f"PodGroup/{key}" for key in leaves), *(group.subject for group in self._job.groups)}
         subjects.update(f"Workload/{group.key}" for group in self._job.groups if group.foreign)
+        if self._job.ref.kind == COMPOSITE_POD_GROUP.name and not self._job.groups:  # it is deleted
+            below = descendant_group_events(self._cluster, self._subject, self._state.position)
+            creations = decode_in_order(each for each in below if each.type.endswith("GroupAdded"))
+            subjects.update(each.subject for each in _logged_objects(creations).values())
         return subjects | {self._subject} if self._job.ref.kind in _GROUP_KINDS else subjects
 
     def _object_subjects(self) -> set[str]:
