@@ -254,7 +254,7 @@ class ObservedChange(NamedTuple):
     preemptors: tuple[Ref, ...] = ()
     is_noise: bool = False
     pod_problems: frozenset[PodProblem] = frozenset()
-    wanted_pods: int | None = None
+    wants_no_pods: bool = False
 
 
 class ObservedChangeDescriber:
@@ -351,7 +351,7 @@ class ObservedChangeDescriber:
             ", ".join(steps),
             bool(facts.suspended or facts.failed),
             turn=_lifecycle_change_between(before, facts),
-            wanted_pods=_wanted_pod_count(facts),
+            wants_no_pods=not _wanted_pod_count(facts),
         )
 
     def _format_ref(self, ref: Ref) -> str:

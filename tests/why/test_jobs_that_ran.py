@@ -54,7 +54,7 @@ def test_a_failure_is_no_change_of_size(tmp_path):
     assert story == ["Job train wants 1 Pod; not started", "Job train failed: FailedIndexes"]
 
 
-def test_the_story_tells_each_size(tmp_path):
+def test_the_story_tells_a_time_without_pods(tmp_path):
     story = story_of(tmp_path, *(batch_job(parallelism=size) for size in (2, 0, 4)))
     assert story == [
         "Job train wants 2 Pods",

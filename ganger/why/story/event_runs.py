@@ -219,7 +219,7 @@ class EventRun:
 
     @cached_property
     def similarity_key(self) -> Hashable:
-        """Return a key shared by runs that differ only in numbers and names, but not groups or sizes."""
+        """Return a key shared by runs that differ only in numbers and names, but not groups."""
         first = self.payloads[0]
         if self.is_of_others:
             return self.first.type
@@ -235,7 +235,7 @@ class EventRun:
             return self.first.type, attempt_likeness(self.found)
         if self.change is None:
             return self.first.type, general_words(summarize_event(first, ""))
-        return self.first.type, general_words(self.change.text), self.change.wanted_pods
+        return self.first.type, general_words(self.change.text), self.change.wants_no_pods
 
     @property
     def usable_nodes(self) -> int | None:
