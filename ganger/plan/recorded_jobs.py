@@ -257,21 +257,23 @@ def _pods_by_member(row: JobRow, pods: Sequence[RecordedPod], complete: int) -> 
     by_first: dict[RecordedPod, list[RecordedPod]] = {}
     for lives in members_of(pod.life for pod in pods):
         member: list[RecordedPod] = []
-        for life in lives:
+        for life, replacement in zip(lives, [*lives[1:], None], strict=True):
             pod = by_uid[life.uid]
             if member and pod.arrives_us > complete and _runs_on_as(member[-1], pod):
                 member.append(pod)
-            elif not _was_abandoned_before_start(pod, complete, row, is_replaced=life is not lives[-1]):
+            elif not _was_abandoned_before_start(pod, complete, row, replacement):
                 member = by_first[pod] = [pod]
     return [by_first[pod] for pod in pods if pod in by_first]
 
 
-def _was_abandoned_before_start(pod: RecordedPod, complete: int, row: JobRow, *, is_replaced: bool) -> bool:
+def _was_abandoned_before_start(
+    pod: RecordedPod, complete: int, row: JobRow, replacement: PodLife | None
+) -> bool:
     life = pod.life
     if life.over is None or life.has_succeeded:
         return False
-    if is_replaced:
-        return life.over <= complete and life.created < complete
+    if replacement is not None:
+        return min(life.over, replacement.created) <= complete and life.created < complete
     was_surplus = life.bound is None and row.bound is not None
     return not pod.is_cut and (life.over < complete or was_surplus)
 

@@ -196,6 +196,8 @@ class PodFollower:
         life = PodLife(
             key=added.key, uid=metadata.uid, group=added.group, position=self._position, created=created
         )
+        if created < self.seen.at:
+            life.seen_late = self.seen.at
         if metadata.labels is not None:
             life.index = metadata.labels.index
         self.by_uid[life.uid] = self.present[life.key] = life

@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable
 from heapq import heappop, heappush
 
-from ganger.domain.workloads.lives.pod_life import PodLife
+from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, PodLife
 
 
 def members_of(pods: Iterable[PodLife]) -> list[list[PodLife]]:
@@ -23,7 +23,7 @@ def members_of(pods: Iterable[PodLife]) -> list[list[PodLife]]:
         places = vacancies[pod.owner or pod.group]
         if rank in number_of_rank:
             number = number_of_rank[rank]
-        elif places and places[0][0] <= pod.created:
+        elif places and _may_replace(pod, members[places[0][1]][-1]):
             _, number = heappop(places)
         else:
             number = len(members)
@@ -35,6 +35,15 @@ def members_of(pods: Iterable[PodLife]) -> list[list[PodLife]]:
         if pod.ended is not None and not keeps_place:
             heappush(places, (pod.ended, number))
     return members
+
+
+def _may_replace(pod: PodLife, earlier: PodLife) -> bool:
+    """Whether `earlier` had ended before `pod` was created, or has vanished in the same gap of a record."""
+    if earlier.ended is None:
+        return False
+    if pod.seen_late is not None and earlier.ended == earlier.removed and earlier.seen_late != pod.seen_late:
+        return earlier.ended <= pod.seen_late + LOG_DELAY_US
+    return earlier.ended <= pod.created
 
 
 def _rank_of(pod: PodLife) -> tuple[str, str]:

@@ -61,6 +61,8 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     node: str = ""
 
     created: int = 0
+    seen_late: int | None = None
+    """When the log first saw it, if that was not at its creation."""
     ungated: int | None = None
     """Since when it has had no scheduling gates."""
     assigned: int | None = None

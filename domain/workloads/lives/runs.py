@@ -223,13 +223,15 @@ def _count_changes(
     A moment is twice a time. What ends at the time of its beginning ends a moment later, so that it counts.
     """
     changes = {2 * created: [0] * len(_COUNTERS)}
-    stop_times = {uid: stop.at for stop in stops for uid in stop.ended_uids}
+    latest_ends = {uid: stop.at for stop in stops for uid in stop.ended_uids}
     spans = [(_DEMAND, each.since, LATEST) for each in demands[1:]]
     if any(pod.ended is not None for pod in pods):
         for member in members_of(pods):
-            spans += _spans_between_pods(member, stop_times)
+            for pod, replacement in pairwise(member):  # the log may have seen its end late
+                latest_ends[pod.uid] = min(replacement.created, latest_ends.get(pod.uid, LATEST))
+            spans += _spans_between_pods(member, latest_ends)
     for pod in pods:
-        spans += _spans_of_pod(pod, _end_of(pod, stop_times))
+        spans += _spans_of_pod(pod, _end_of(pod, latest_ends))
     for counter, since, until in spans:
         first = 2 * (since if since > created else created)
         if first not in changes:
@@ -240,10 +242,10 @@ def _count_changes(
     return changes
 
 
-def _end_of(pod: PodLife, stop_times: Mapping[str, int]) -> int:
+def _end_of(pod: PodLife, latest_ends: Mapping[str, int]) -> int:
     if pod.ended is None:
         return LATEST
-    ended = min(pod.ended, stop_times.get(pod.uid, LATEST))
+    ended = min(pod.ended, latest_ends.get(pod.uid, LATEST))
     return max(ended, pod.started or pod.bound or pod.created)
 
 
@@ -260,13 +262,13 @@ def _spans_of_pod(pod: PodLife, end: int) -> Iterator[tuple[int, int, int]]:
 
 
 def _spans_between_pods(
-    member: Sequence[PodLife], stop_times: Mapping[str, int]
+    member: Sequence[PodLife], latest_ends: Mapping[str, int]
 ) -> Iterator[tuple[int, int, int]]:
     for pod, replacement in pairwise(member):
-        if (end := _end_of(pod, stop_times)) < replacement.created:
+        if (end := _end_of(pod, latest_ends)) < replacement.created:
             yield _SUCCEEDED if pod.has_succeeded else _VACANT, end, replacement.created
     if member[-1].has_succeeded:
-        yield _SUCCEEDED, _end_of(member[-1], stop_times), LATEST
+        yield _SUCCEEDED, _end_of(member[-1], latest_ends), LATEST
 
 
 class _Sweep:
@@ -289,21 +291,14 @@ class _Sweep:
         active, bound, running, succeeded, _, number = self._counts
         demand = self._demands[number]
         self._most_done = max(self._most_done, running + succeeded)
+        if self.started is None:
+            self._note_first_steps(at, self._needed_pods(demand))
         needed = self._needed_pods(demand)
-        has_nodes = bound + succeeded >= needed
-        has_enough = running + succeeded >= needed
-        if self.started is None and (has_enough or at >= self._started_by):
-            self.started = at
-            self._first_size = needed
-            has_enough = True
-        if self.bound is None and (has_nodes or has_enough):
-            self.bound = at
-        if succeeded and demand.needs_all and bound < min(active, demand.needs, self._first_size):
-            has_nodes = has_enough = False  # the Pod of a further completion is pending
-        if demand.is_service and running and not has_enough and self._is_rollout(at):
+        has_nodes = bound + succeeded >= needed and not self._lacks_node_for_next_completion(demand)
+        if running and has_nodes and running + succeeded >= needed:
+            activity = Activity.RUNS
+        elif running and demand.is_service and self._is_rollout(at):
             self._most_done = running + succeeded
-            has_enough = True
-        if has_enough and running:
             activity = Activity.RUNS
         else:
             activity = self._activity_between_runs(demand, has_nodes=has_nodes)
@@ -313,6 +308,18 @@ class _Sweep:
             self._periods[-1].until = at
         is_partial = bound > 0 and (bound < active or not has_nodes)
         self._periods.append(Period(at, LATEST, activity, demand.wanted or active, is_partial))
+
+    def _note_first_steps(self, at: int, needed: int) -> None:
+        _, bound, running, succeeded, *_ = self._counts
+        if running + succeeded >= needed or at >= self._started_by:
+            self.started = at
+            self._first_size = needed
+        if self.bound is None and (bound + succeeded >= needed or self.started is not None):
+            self.bound = at
+
+    def _lacks_node_for_next_completion(self, demand: Demand) -> bool:
+        active, bound, _, succeeded, *_ = self._counts
+        return succeeded > 0 and demand.needs_all and bound < min(active, demand.needs, self._first_size)
 
     def _is_rollout(self, at: int) -> bool:
         """Whether a running service lacks Pods for another reason than a stop."""
