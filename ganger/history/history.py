@@ -38,7 +38,6 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.domain.workloads.lives.follower import PodFollower
-from ganger.domain.workloads.lives.pod_life import LifeStage
 from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.store.chain import StoredEvent
@@ -243,10 +242,9 @@ def _pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_Pending
         life = follower.apply(EVENT_READER.decode_event(stored.type, stored.line))
         if life is None:
             continue
-        is_pending = life.stage <= LifeStage.PENDING
-        if wait is None and is_pending and life.group is not None:
+        if wait is None and life.is_unscheduled and life.group is not None:
             wait = _PendingPeriod(life.group, stored.position, None)
-        elif wait is not None and not is_pending:
+        elif wait is not None and not life.is_unscheduled:
             yield wait._replace(end=stored.position)
             wait = None
     if wait is not None:

@@ -11,6 +11,7 @@ import msgspec
 
 from ganger.domain.findings.stops import FAILURES, StopDetail, StopSign
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import TERMINAL_PHASES
 
 LOG_DELAY_US: Final = 2 * SECOND
 """The log's time of a change counts if it is at most so much later than the object's own timestamp."""
@@ -122,6 +123,11 @@ class PodLife(msgspec.Struct, kw_only=True, omit_defaults=True, gc=False):
     def was_preempted(self) -> bool:
         """Volcano sets the condition of a preemption also when it evicts a Pod for no other job."""
         return self.preempted is not None and all(each.detail != StopDetail.SHUFFLE for each in self.signs)
+
+    @property
+    def is_unscheduled(self) -> bool:
+        """Whether it is in its scheduler's queue. A terminating Pod stays there until it is gone."""
+        return not self.node and self.removed is None and self.phase not in TERMINAL_PHASES
 
     @property
     def has_room(self) -> bool:
