@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain
 from operator import attrgetter, itemgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -30,7 +30,7 @@ from ganger.domain.workloads.reporters.kai import is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT
+from ganger.store.log import ATTEMPT, MAX_POSITION
 from ganger.worker.cluster import Cluster
 
 _VERDICT: Final = VerdictObserved.__name__
@@ -72,6 +72,16 @@ class _Refusal(msgspec.Struct, frozen=True, gc=False):
     gang: str
     verdict: VerdictObserved
     reasons: tuple[str, ...]
+
+
+class _Edge(NamedTuple):
+    """The first event outside a range. Its time only saves reads, and is None if the event is damaged."""
+
+    position: int
+    at: int | None
+
+    def is_far_from(self, refusal: _Refusal, distance_us: int) -> bool:
+        return self.at is not None and abs(self.at - refusal.at) > distance_us
 
 
 class RejectionReader:
@@ -150,8 +160,8 @@ class RejectionReader:
             refusals_by_gang[refusal.gang].append(refusal)
         if not refusals_by_gang:
             return
-        preceding = self._log.get(after)
-        following = self._log.get(last + 1)
+        preceding = self._edge_at(after)
+        following = self._edge_at(last + 1)
         for gang, refusals in refusals_by_gang.items():
             if gang.startswith("Pod/"):
                 yield from self._from_single_pod(refusals, preceding)
@@ -165,13 +175,18 @@ class RejectionReader:
                     if after < rejection.position <= last and not self._awaits_admission(rejection):
                         yield rejection
 
+    def _edge_at(self, position: int) -> _Edge | None:
+        for event in self._log.scan_positions([min(position, MAX_POSITION)]):
+            return _Edge(position, event.at if isinstance(event, StoredEvent) else None)
+        return None
+
     def _from_single_pod(
-        self, refusals: Sequence[_Refusal], preceding: StoredEvent | None
+        self, refusals: Sequence[_Refusal], preceding: _Edge | None
     ) -> Iterator[LoggedRejection]:
         """Yield the rejections of a Pod without a group. `preceding` is the last event before the range."""
         first = refusals[0]
         previous = None
-        if first.verdict.attempts and preceding is not None and preceding.at == first.at:
+        if first.verdict.attempts and preceding is not None and not preceding.is_far_from(first, 0):
             previous = next(self._refusals_beyond(first, preceding), None)
         for refusal in refusals:
             if not _only_counts(refusal, previous):
@@ -193,9 +208,9 @@ class RejectionReader:
         earlier_count = bisect(admissions, rejection.position, key=itemgetter(0))
         return earlier_count > 0 and admissions[earlier_count - 1][1] == "False"
 
-    def _refusals_beyond(self, outermost: _Refusal, edge: StoredEvent | None) -> Iterator[_Refusal]:
+    def _refusals_beyond(self, outermost: _Refusal, edge: _Edge | None) -> Iterator[_Refusal]:
         """Yield a gang's refusals outside a range, outwards from the first event there, up to a pause."""
-        if edge is None or abs(edge.at - outermost.at) > MAX_PAUSE_US:
+        if edge is None or edge.is_far_from(outermost, MAX_PAUSE_US):
             return
         if edge.position < outermost.position:
             events = self._log.history(
