@@ -2,11 +2,12 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec import UNSET
 
 from ganger.advising.unread_objects import NO_PODS_MESSAGE, is_pod_list_trustworthy
+from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook
@@ -14,8 +15,9 @@ from ganger.domain.findings.phrase import Audience, Ref, always_visible
 from ganger.domain.findings.shown import JobCounts, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
-from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.times import LATEST, rfc3339_micro
 from ganger.domain.kube.wording import by_count, count_noun, plural
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -183,9 +185,15 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
 
 def _may_have_run(case: Case) -> bool:
     job = case.job
-    has_started_pods = any(pod.bound_to and pod.phase != "Pending" for pod in job.pods)
     counts_failed_pods = any(part.facts and part.facts.failed_pods for part in job.parts)
-    return has_started_pods or counts_failed_pods or has_failed_part(job) or was_interrupted(case)
+    return _suggest_a_run(job.pods) or counts_failed_pods or has_failed_part(job) or was_interrupted(case)
+
+
+def _suggest_a_run(pods: Sequence[Pod]) -> bool:
+    """Whether Pods have started, and no Pod has been pending since before the first of them did."""
+    starts = [pod_start_time(pod) for pod in pods if pod.bound_to and pod.phase != "Pending"]
+    pending_since = min((pod.created_us for pod in pods if pod.phase == "Pending"), default=LATEST)
+    return min(starts, default=LATEST) < pending_since
 
 
 def _build_unchecked_job(case: Case, failure: Finding) -> UnstartedJob:
