@@ -1,11 +1,15 @@
-"""Gangs that have fewer members than their minimum because of a change."""
+"""Gangs that have fewer members than their minimum because of a change, or since some have succeeded."""
 
 from collections.abc import Iterator
 
+from ganger.advising.scheduler_verdicts import gang_system_adapter
+from ganger.domain.log.envelope import USER
 from ganger.domain.state.member_counts import MemberCounts
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.why.trial.admitted_gangs import policy_update_event
 
 
 class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
@@ -40,3 +44,24 @@ def _count_members(state: State, counts: MemberCounts, group: Group) -> int:
     return state.forest.tree(group).count_toward_minimum(
         lambda leaf: counts.created(leaf) + counts.succeeded(leaf)
     )
+
+
+def count_succeeded_members(fork: Fork) -> None:
+    """Let the rest of a gang start without its succeeded members, if no scheduler enforces its minimum."""
+    state = fork.state
+    if not state.is_observe_only:
+        return
+    counts = state.member_counts()
+    updates = []
+    for key, group in sorted(state.groups.items()):
+        created = counts.created(key)
+        if not (
+            state.members_of(key).pending and created < group.min_count <= created + counts.succeeded(key)
+        ):
+            continue
+        system = gang_system_adapter(fork.cluster, group)
+        if system is not None and not system.schedules:
+            policy = {"gang": {"minCount": created}}
+            updates.append(policy_update_event(group, fork.cluster.manifest_at(group.manifest), policy))
+    if updates:
+        fork.cluster.append(updates, actor=USER)

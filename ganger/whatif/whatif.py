@@ -44,7 +44,11 @@ from ganger.whatif.forking.forks import (
     save_fork,
 )
 from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
-from ganger.whatif.gangs_below_minimum import BelowMinimum, gangs_dropped_below_minimum
+from ganger.whatif.gangs_below_minimum import (
+    BelowMinimum,
+    count_succeeded_members,
+    gangs_dropped_below_minimum,
+)
 from ganger.whatif.gated_gangs import HeldOutcome, gated_gang_outcomes
 from ganger.whatif.kueue_admissions import AdmissionComparison, WorkloadOutcome
 from ganger.whatif.kueue_cycles import with_case_before_change
@@ -209,6 +213,8 @@ def whatif(
         _validate_new_stream_name(parent, save)
     moment = _moment_of_fork(parent, head := parent.log.head(), at)
     without, changed = forks = create_forks(parent, moment, 2, head=head.position)
+    for fork in forks:
+        count_succeeded_members(fork)
     trackers = [OutcomeTracker(fork) for fork in forks]
     start, outcomes = without.clock.now(), list(change(changed.cluster))
     of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)

@@ -10,8 +10,12 @@ from ganger.domain.kube.times import LATEST
 from support.commands.cli_world import Ganger
 from support.stores.empty_store import open_new_store
 from support.suite.rounds import rounds
-from support.week.run import judge_week
+from support.week.cluster import NODE_COUNT
+from support.week.jobs import Job, QueuedJob
+from support.week.run import judge_store, judge_week
+from support.week.scheduling import settle
 from support.week.script import Week
+from support.week.truth import Truth
 
 SEEDS = range(1, 1 + rounds(3, full=30))
 """In the first three, the job that outgrows the cluster is a PodGroup, a labelled gang and a plain Job."""
@@ -22,6 +26,25 @@ SEEDS = range(1, 1 + rounds(3, full=30))
 def test_each_command_agrees_with_the_week(tmp_path, seed):
     found = judge_week(seed, tmp_path)
     assert not found, "\n".join(map(str, found))
+
+
+@pytest.mark.slow
+def test_whatif_starts_the_rest_of_a_queued_job_whose_member_has_succeeded(tmp_path):
+    with closing(open_new_store(tmp_path / "week.db")) as store:
+        cluster = Week(store, Random(0)).cluster
+        job = QueuedJob(cluster, "train", 2)
+        job.admit()
+        job.start()
+        node = next(iter(cluster.nodes))
+        cluster.bind_pod(job.pods[0], node)
+        cluster.run_pod(job.pods[0])
+        cluster.wait(60)
+        job.finish_member(0)
+        settle(cluster, [Job(cluster, "filler", NODE_COUNT)])
+        cluster.record_until_now()
+    truth = Truth(0, cluster.now, jobs=[job.truth], spare_node=node)
+    assert job.pending_pods
+    assert judge_store("", tmp_path / "week.db", truth, ["whatif"], since=0) == []
 
 
 @pytest.mark.slow(one_in=4)

@@ -40,11 +40,14 @@ ALL_ROLES: Final = ""
 
 def assume_basic_policy(trial: Trial, group: Group) -> Trial:
     """Change `trial` so that the Pods of `group` need not wait for each other. Returns `trial`."""
-    manifest = trial.manifest_at(group.manifest)
-    spec = {**manifest["spec"], "schedulingPolicy": {"basic": {}}}
-    return trial.apply_events(
-        [PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))]
-    )
+    return trial.apply_events([policy_update_event(group, trial.manifest_at(group.manifest), {"basic": {}})])
+
+
+def policy_update_event(
+    group: Group, manifest: Mapping[str, Any], policy: Mapping[str, Any]
+) -> PodGroupUpdated:
+    spec = {**manifest["spec"], "schedulingPolicy": policy}
+    return PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))
 
 
 def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:

@@ -170,6 +170,7 @@ class QueuedJob(Job, played.QueuedJob):
         return super().job_spec() | {"suspend": True}
 
     def create_objects(self):
+        self.template["spec"]["priority"] = 0  # a Workload's priority is not that of its Pods
         job = self._create_job_and_workload()
         self.cluster.update(self.workload, spec={"priority": self.priority})
         self.cluster.set_condition(job, "Suspended", True, "JobSuspended", "Job suspended")

@@ -349,20 +349,21 @@ def _surplus_members(job, loaded):
 
 def _run_times(job, *, is_queued):
     """The members of a Workload wait for each other, unless a Pod ends before all have nodes."""
-    spans = [_run_span(job, member) for member in range(job.size)]
     evicted = max((stop.at for stop in job.stops if stop.cause == "preemptedByQueue"), default=0)
     pods = [each for each in job.pods if each.created > evicted]
     bindings = sorted(each.bound for each in pods)
+    bound = next(at for at in bindings if job.has_enough("bound", at))
+    spans = [_run_span(job, member, bound) for member in range(job.size)]
     complete = bindings[: job.size][-1]
     works_from = complete if is_queued and all(each.released > complete for each in pods) else 0
     return sorted(end - max(start, works_from) for start, end in spans)
 
 
-def _run_span(job, member):
+def _run_span(job, member, bound):
     """A member runs until its last Pod ends. It begins again after a preemption: a plan makes its own."""
     pods = [each for each in job.pods if each.member == member and each.bound < NEVER]
     preemptions = [stop.at for stop in job.stops if stop.cause in PREEMPTIONS and set(stop.pods) & set(pods)]
-    pods = [each for each in pods if each.down > job.bound and each.bound > max(preemptions, default=0)]
+    pods = [each for each in pods if each.down > bound and each.bound > max(preemptions, default=0)]
     return pods[0].bound, pods[-1].released
 
 
