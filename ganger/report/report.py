@@ -143,26 +143,40 @@ def build_report(
 
 
 def _stops_in_window(jobs: Iterable[JobRow], first: int, last: int, now: int) -> tuple[StopsInWindow, ...]:
-    """Sum up the stops by cause. A stop without a time counts if the window has its job's whole life."""
+    """Sum up the stops by cause.
+
+    A stop without a time counts if the window has its job's whole life, and is `undated` if it has a part.
+    """
     stops = Counter[StopCause]()
+    undated = Counter[StopCause]()
     stopped_jobs = Counter[StopCause]()
     lost = Counter[StopCause]()
     bounded: set[StopCause] = set()
     for job in (each for each in jobs if each.stops):
         dated = [stop for stop in job.dated_stops if first <= stop.at < last]
-        is_inside = first <= job.created and (job.ended or now) < last and len(dated) == len(job.dated_stops)
-        counts = dict(job.stops) if is_inside else Counter(stop.cause for stop in dated)
-        stops.update(counts)
-        if job.missing_past is not None or len(job.dated_stops) < sum(count for _, count in job.stops):
+        counts = Counter(stop.cause for stop in dated)
+        without_time = Counter(dict(job.stops)) - Counter(stop.cause for stop in job.dated_stops)
+        ended = job.ended or now
+        if first <= job.created and ended < last:
+            counts += without_time
+        elif max(first, job.created) < min(last, ended):
+            undated += without_time
+        stops += counts
+        if job.missing_past is not None or without_time:
             bounded.update(counts)
         stopped_jobs.update(counts.keys())
         for stop in dated:
             lost[stop.cause] += stop.lost
     return tuple(
         StopsInWindow(
-            cause.value, stops[cause], stopped_jobs[cause], _to_gpu_hours(lost[cause]), cause in bounded
+            cause.value,
+            stops[cause],
+            stopped_jobs[cause],
+            _to_gpu_hours(lost[cause]),
+            at_least=cause in bounded or cause in undated,
+            undated=undated[cause],
         )
-        for cause in sorted(stops, key=lambda cause: (-stops[cause], cause))
+        for cause in sorted(stops + undated, key=lambda cause: (-stops[cause], cause))
     )
 
 

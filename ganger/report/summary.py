@@ -8,7 +8,7 @@ from msgspec.structs import astuple
 from ganger.domain.describing.stop_words import cause_name, describe_causes
 from ganger.domain.findings.stops import StopCause
 from ganger.domain.kube.ages import format_seconds
-from ganger.domain.kube.wording import by_count
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
 
@@ -85,7 +85,7 @@ def _describe_stops(report: Report) -> Iterator[str]:
     """Describe the stops in the window, and then those in the table, which are of the jobs created in it."""
     total = report.total
     is_lower_bound = report.stops_at_least or total.at_least
-    in_window = Counter({StopCause(each.cause): each.stops for each in report.stops_in_window})
+    in_window = Counter({StopCause(each.cause): each.stops for each in report.stops_in_window if each.stops})
     in_table = Counter({StopCause(cause): count for cause, count in total.stops_by_cause.items()})
     if in_window:
         jobs = "Jobs" if in_window == in_table else "In that time, jobs of any age"
@@ -97,6 +97,9 @@ def _describe_stops(report: Report) -> Iterator[str]:
         at_least = "at least " if total.at_least else ""
         yield f"After stops, they waited {at_least}{format_seconds(seconds)} in all to run again."
     yield from _describe_lost_work(report, is_lower_bound=is_lower_bound)
+    if undated := sum(each.undated for each in report.stops_in_window):
+        stops = count_noun(undated, "further stop" if in_window else "stop")
+        yield f"{stops} without a known time may have been in that period."
 
 
 def _describe_lost_work(report: Report, *, is_lower_bound: bool) -> Iterator[str]:

@@ -168,7 +168,9 @@ class StopsInWindow(msgspec.Struct, frozen=True, rename="camel", gc=False):
     gpu_hours_lost: float
     """What the stopped Pods had had since their binding or their last stop, also before the window."""
     at_least: bool = False
-    """True if `gpuHoursLost` is a lower bound, since the past of a job is missing."""
+    """True if `gpuHoursLost` is a lower bound, since the past of a job or the time of a stop is missing."""
+    undated: int = 0
+    """How many further stops may have been in the window. Only a counter shows them."""
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):

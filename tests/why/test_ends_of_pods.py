@@ -291,3 +291,29 @@ def test_a_failed_job_points_to_its_evicted_pod_and_not_to_a_peer(cluster, ask):
     for text in answers(ask):
         assert f"kubectl describe pod {name_of(evicted)}" in text
         assert name_of(peer) not in text
+
+
+def test_a_late_event_gives_the_cause_of_the_stop_that_has_ended_a_job(cluster, ask):
+    job = Pair(cluster, "train")
+    cluster.wait(600)
+    first, second = job.pods.values()
+    killed_at = cluster.now
+    cluster.end_pod(first, 137, "Error")
+    cluster.delete_pod(second)
+    cluster.set_condition(job.job, "Failed", True, "BackoffLimitExceeded")
+    cluster.wait(3)
+    cluster.now = killed_at
+    message = "Container main failed liveness probe"
+    cluster.emit(first, "kubelet", "Killing", message, fieldPath="spec.containers{main}")
+    cluster.now += 3
+    cluster.wait(600)
+    assert reported_stops(ask) == {"probeFailed": 1}
+
+
+def test_a_window_does_not_hide_stops_without_a_time(cluster, ask):
+    pod = Pair(cluster, "train").pods[0]
+    for _ in range(3):
+        cluster.wait(3600)
+        cluster.restart_container(pod, 1, "Error")
+    text = ask("report", "--since", timestamp(START_S), "--until", timestamp(cluster.now - 60), of_dump=True)
+    assert "2 stops without a known time may have been in that period." in text

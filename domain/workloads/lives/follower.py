@@ -5,7 +5,6 @@ index has for that Pod and its node.
 """
 
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -14,11 +13,16 @@ from msgspec import UNSET
 from ganger.domain.findings.stops import FAILURES, StopCause, StopDetail, StopSign
 from ganger.domain.kube.job_indexes import COMPLETION_INDEX
 from ganger.domain.kube.messages import PREEMPTION_REASONS
-from ganger.domain.kube.taints import deliberate_eviction_keys, parse_taint
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod
 from ganger.domain.state.stored_manifests import ObservedStatus, parse_time_or, read_status
+from ganger.domain.workloads.lives.node_trouble import (
+    NO_TROUBLE,
+    NodeTrouble,
+    note_deleted_node,
+    read_node_trouble,
+)
 from ganger.domain.workloads.lives.pod_life import LOG_DELAY_US, LifeStage, PodLife, SeenTime
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
@@ -28,20 +32,6 @@ _DAEMON_OWNERS: Final = ("DaemonSet", "Node")
 _NO_TIMES: Final = ev.PodTimes()
 _STALE_CONDITION_US: Final = 120 * SECOND
 """After this time, Kubernetes withdraws the condition DisruptionTarget of a Pod that is not deleted."""
-_DELETED_NODE_US: Final = 3600 * SECOND
-"""How long a deleted node is remembered. Kubernetes removes its Pods after about a minute."""
-
-
-class NodeTrouble(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What explains the end of a node's Pods. `lost` is since when the node is deleted or not ready."""
-
-    is_cordoned: bool = False
-    evicting_taints: tuple[str, ...] = ()
-    lost: int | None = None
-    deleted: int | None = None
-
-
-_NO_TROUBLE: Final = NodeTrouble()
 
 
 class _Fields(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -76,17 +66,7 @@ class _Pod(_Fields, frozen=True):
     status: ObservedStatus = msgspec.field(default_factory=ObservedStatus)
 
 
-class _NodeStatus(_Fields, frozen=True):
-    conditions: list[dict[str, Any]] | None = None
-
-
-class _Node(_Fields, frozen=True):
-    spec: dict[str, Any] | None = None
-    status: _NodeStatus | None = None
-
-
 _decode_pod: Final = msgspec.json.Decoder(_Pod).decode
-_decode_node: Final = msgspec.json.Decoder(_Node).decode
 
 
 def seen_time_in(observed: ev.ClusterObserved | None, at: int) -> SeenTime:
@@ -130,7 +110,7 @@ class PodFollower:
         life = self.by_uid.get(uid) if uid else self.present.get(key)
         if life is None:
             return None
-        node = self.nodes.get(life.node, _NO_TROUBLE)
+        node = self.nodes.get(life.node, NO_TROUBLE)
         if life.eviction_seen is None and (
             sign.cause is StopCause.EVICTED or sign.detail == StopDetail.TAINT
         ):
@@ -383,7 +363,7 @@ class PodFollower:
         return life
 
     def _update_outage(self, life: PodLife, since: int | None) -> None:
-        lacks_node = life.was_silent and self.nodes.get(life.node, _NO_TROUBLE).lost is not None
+        lacks_node = life.was_silent and self.nodes.get(life.node, NO_TROUBLE).lost is not None
         if (
             life.started is not None
             and life.ended is None
@@ -398,8 +378,8 @@ class PodFollower:
             self.read_node(change.key, change.object)
 
     def read_node(self, name: str, manifest: msgspec.Raw | bytes) -> None:
-        trouble = _trouble_of(_decode_node(manifest))
-        if trouble == _NO_TROUBLE:
+        trouble = read_node_trouble(manifest)
+        if trouble == NO_TROUBLE:
             self.nodes.pop(name, None)
         else:
             self.nodes[name] = trouble
@@ -413,14 +393,7 @@ class PodFollower:
                 _explain_eviction(life, trouble)
 
     def _on_node_deleted(self, deleted: ev.NodeDeleted) -> None:
-        self.note_deleted_node(deleted.key, self.seen.at)
-
-    def note_deleted_node(self, node: str, now: int) -> None:
-        for name, each in list(self.nodes.items()):
-            if each.deleted is not None and now - each.deleted > _DELETED_NODE_US:
-                del self.nodes[name]
-        before = self.nodes.get(node, _NO_TROUBLE)
-        self.nodes[node] = msgspec.structs.replace(before, lost=before.lost or now, deleted=now)
+        note_deleted_node(self.nodes, deleted.key, self.seen.at)
 
     def _on_cluster_observed(self, observed: ev.ClusterObserved) -> None:
         self.seen = seen_time_in(observed, self.seen.at)
@@ -518,14 +491,3 @@ def _has_begun(container: ContainerReport) -> bool:
     if container.is_running or (container.has_ended and not container.failure):
         return True
     return any(end is not None and end.began for end in (container.failure, container.before))
-
-
-def _trouble_of(node: _Node) -> NodeTrouble:
-    spec = node.spec or {}
-    lost = None
-    for each in (node.status and node.status.conditions) or ():
-        if each.get("type") == "Ready" and each.get("status") != "True":
-            with suppress(ValueError):  # a file can have any text there; the Pod's own time then counts
-                lost = parse_time_or(each.get("lastTransitionTime"), 0) or None
-    taints = deliberate_eviction_keys(map(parse_taint, spec.get("taints") or ()))
-    return NodeTrouble(bool(spec.get("unschedulable")), taints, lost)
