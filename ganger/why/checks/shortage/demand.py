@@ -96,6 +96,8 @@ def _stand_ins_for_missing_pods(job: JobView) -> Iterator[Pod]:
     facts = job.parts[0].facts if job.parts else None
     if facts is None or not job.missing:
         return
+    from ganger.why.trial.admitted_gangs import MAX_PLANNED_PODS
+
     examples = {
         facts.roles[index].name: pod
         for pod in job.pending
@@ -103,7 +105,7 @@ def _stand_ins_for_missing_pods(job: JobView) -> Iterator[Pod]:
     }
     for role in job.missing:
         if role.name in examples:
-            yield from repeat(examples[role.name], role.number)
+            yield from repeat(examples[role.name], min(role.number, MAX_PLANNED_PODS))
 
 
 def demand_of_pods(
