@@ -37,7 +37,6 @@ from ganger.domain.log.events import (
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_SCHEDULED
 from ganger.domain.state.stored_manifests import read_pod, read_status
-from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.history.gaps import gaps_between
 from ganger.history.updates import EarlierEvents, ObjectVersions, earlier_events_in, sole_writer
 from ganger.store.chain import StoredEvent
@@ -236,6 +235,8 @@ class _PendingPeriod(NamedTuple):
 
 
 def _pod_pending_periods(pod_events: Iterable[StoredEvent]) -> Iterator[_PendingPeriod]:
+    from ganger.domain.workloads.lives.follower import PodFollower  # `get` starts sooner without it
+
     wait: _PendingPeriod | None = None
     follower = PodFollower(None)
     for stored in pod_events:

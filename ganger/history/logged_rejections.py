@@ -30,7 +30,8 @@ from ganger.domain.workloads.reporters.kai import is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.history.history import MAX_PAUSE_US, decode_attempt, require_attempt_payload
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT, MAX_POSITION
+from ganger.store.errors import DamagedEvent
+from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 
 _VERDICT: Final = VerdictObserved.__name__
@@ -176,9 +177,11 @@ class RejectionReader:
                         yield rejection
 
     def _edge_at(self, position: int) -> _Edge | None:
-        for event in self._log.scan_positions([min(position, MAX_POSITION)]):
-            return _Edge(position, event.at if isinstance(event, StoredEvent) else None)
-        return None
+        try:
+            event = self._log.get(position)
+        except DamagedEvent:
+            return _Edge(position, None)
+        return None if event is None else _Edge(position, event.at)
 
     def _from_single_pod(
         self, refusals: Sequence[_Refusal], preceding: _Edge | None
