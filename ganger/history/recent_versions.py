@@ -32,7 +32,7 @@ class Version(NamedTuple):
 def is_dump(cluster: Cluster, state: State) -> bool:
     """Return True if the log only lists the objects of one moment, from a file or an API server."""
     source = None if state.observed is None else state.observed.source
-    return source == "objects" or (source == "api" and isinstance(cluster, ListedCluster))
+    return source == "objects" or (source == "api" and isinstance(cluster.original, ListedCluster))
 
 
 class RecentVersions:

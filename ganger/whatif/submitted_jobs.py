@@ -47,6 +47,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """If the job would not start, the remedies, as for `why`."""
     would_help_cut_off: bool = False
     """Whether the search for remedies ended at its limit."""
+    would_help_failures: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each search for remedies that has failed. Left out if none has."""
     outlook: Outlook | UnsetType = UNSET
     """If the job would not start, whether waiting can be enough. Left out if no remedy was searched for."""
     listed_as: tuple[str, ...] = ()

@@ -64,6 +64,7 @@ def with_remedies(
         outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
         would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
+        would_help_failures=search.failures or UNSET,
     )
 
 

@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.store.chain import LogHead
 from ganger.store.errors import DamagedEvent, DamageFound, StoreError, StoreWentBack
 from ganger.store.fair_lock import FairLock
-from ganger.store.log import EventLog, before_log_start_error
+from ganger.store.log import MAX_POSITION, EventLog, before_log_start_error
 from ganger.worker.clocks import Clock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
 
@@ -48,6 +48,9 @@ class FoldedLog:
     Other threads than the one that writes must own `lock` to read `state`. Listeners are called with durable
     events only.
     """
+
+    copied_at: int = MAX_POSITION
+    """The last position at which `original` has the same event."""
 
     def __init__(
         self,
@@ -107,6 +110,11 @@ class FoldedLog:
                 if self._state is None:
                     self._state = self._state_at_or_after(self._reload_position)
         return self._state
+
+    @property
+    def original(self) -> "FoldedLog":
+        """The cluster of which this is a ClusterCopy, or else itself. Its State has the shared caches."""
+        return self
 
     @property
     def is_observed(self) -> bool:

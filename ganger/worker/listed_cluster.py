@@ -124,10 +124,14 @@ class UnwrittenLog(EventLog):
         return index
 
     def _encode_event_at(self, position: int) -> StoredEvent:
-        event = self.events[position - 1]
-        drafted = _draft_of(event)
-        line = encode_line(drafted, position=position, batch=position, at=event.at)
-        return StoredEvent(position, drafted.type, event.at, line, b"")
+        return encode_without_hash(self.events[position - 1])
+
+
+def encode_without_hash(event: Event) -> StoredEvent:
+    """Return an event that is only in memory as a log would return it, as a batch of its own."""
+    drafted = _draft_of(event)
+    line = encode_line(drafted, position=event.position, batch=event.position, at=event.at)
+    return StoredEvent(event.position, drafted.type, event.at, line, b"")
 
 
 def _draft_of(event: Event) -> Draft:

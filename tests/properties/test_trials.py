@@ -13,6 +13,7 @@ from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
+from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
@@ -99,6 +100,42 @@ def test_state_fork_and_its_origin_do_not_affect_each_other(store, data, share_p
     for state in (early, origin, late):
         assert encode_state(state) == then
         assert encode_state(fold(state, events[half:])) == encode_state(live.cluster.state)
+
+
+def readings_of(cluster, subjects):
+    log, last = cluster.log, cluster.log.head().position
+    return (
+        [each.payload for each in cluster.read_events(0)],
+        {position: each.payload for position, each in cluster.events_at(range(1, last + 1)).items()},
+        [[each.position for each in log.history(name, newest_first=True)] for name in subjects],
+        [each.position for each in log.events_of_type("PodAdded", after=9)],
+        log.position_at(cluster.state.at),
+        encode_state(cluster.state_at(last - 1)),
+        all_jobs(cluster, cluster.state, None),
+    )
+
+
+@pytest.mark.slow
+@settings(max_examples=rounds(3, full=100), deadline=None)
+@given(st.data())
+def test_copy_of_a_copy_reads_like_a_stored_log_with_the_same_events(store, data):
+    live = busy_cluster(store, data.draw)
+    first = Trial(live.cluster, copy_state(live.cluster.state), live.clock.now())
+    first.edit([DeleteObject("Pod", "default/wanted-0"), PutObject(pod("new"))])
+    second = Trial(first.cluster, first.state, first.now)
+    second.edit(map(PutObject, data.draw(gangs("later"))))
+    stored = Live(store, f"c{next(_streams)}")
+    for event in live.cluster.read_events(0):
+        stored.clock.advance_to(event.at)
+        stored.cluster.append([event.payload], actor=event.actor)
+    stored.cluster.append([*first.payloads, *second.payloads], actor="user")
+    live.apply(pod("only-in-the-real-log"), pod("new"))
+
+    subjects = {
+        *live.cluster.log.subjects_with_prefix("Pod"),
+        *stored.cluster.log.subjects_with_prefix("Pod"),
+    }
+    assert readings_of(second.cluster, subjects) == readings_of(stored.cluster, subjects)
 
 
 def test_trial_spends_no_search_budget_on_other_waiting_gangs(store):

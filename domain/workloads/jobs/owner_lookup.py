@@ -18,11 +18,18 @@ ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any
 _OwnerCache: TypeAlias = dict[int, tuple[PackedUid, OwnerMetadata]]
 
 
-class LoggedCluster(Protocol):
-    """A current State, and the manifests of its log."""
-
+class _HasState(Protocol):
     @property
     def state(self) -> State: ...
+
+
+class LoggedCluster(Protocol):
+    """The manifests of a log, which equals the log of `original` up to the position `copied_at`."""
+
+    copied_at: int
+
+    @property
+    def original(self) -> _HasState: ...
 
     def manifests_at(self, positions: Sequence[int], /) -> Mapping[int, Mapping[str, Any]]: ...
 
@@ -30,19 +37,17 @@ class LoggedCluster(Protocol):
 class OwnerLookup(NamedTuple):
     """Looks up the owners of Pods and groups in their logged manifests, and caches them.
 
-    In a forked copy of a cluster, manifests logged after the position `forked_at` are not cached.
+    In a forked copy of a cluster, manifests logged after the position `copied_at` are not cached.
     """
 
     manifests_at: ManifestsAt
     known: _OwnerCache
-    forked_at: int | None = None
+    copied_at: int | None = None
 
     @classmethod
-    def for_cluster(
-        cls, cluster: LoggedCluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
-    ) -> "OwnerLookup":
-        """Build a lookup that shares the cluster's owner cache. The other arguments are for a fork."""
-        return cls(manifests_at or cluster.manifests_at, _owner_cache_of(cluster.state), forked_at)
+    def for_cluster(cls, cluster: LoggedCluster) -> "OwnerLookup":
+        """Build a lookup with the owner cache that a cluster shares with its copies."""
+        return cls(cluster.manifests_at, _owner_cache_of(cluster.original.state), cluster.copied_at)
 
     def pair_with_owners(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, OwnerMetadata]]:
         """Yield each of `records` with its owners and the labels that name its job."""
@@ -69,7 +74,7 @@ class OwnerLookup(NamedTuple):
         return maker if uid == record.kept_uid and self._is_from_before_fork(record) else None
 
     def _is_from_before_fork(self, record: Pod | Group) -> bool:
-        return self.forked_at is None or record.manifest <= self.forked_at
+        return self.copied_at is None or record.manifest <= self.copied_at
 
 
 def _owner_cache_of(state: State) -> _OwnerCache:

@@ -499,6 +499,7 @@ def _add_submitted_job(page: TextLines, job: SubmittedJob, facts: Iterable[tuple
     if job.would_help_cut_off:
         rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
     rows += [("Note", note) for note in filter(None, [rival_jobs_caveat(shown)])]
+    rows += [("Note", failure) for failure in job.would_help_failures or ()]
     if len(remedies) > len(shown):
         rows.append(("More", f"-o json has all {len(remedies)} changes that would help"))
     for label, lines in groupby(rows, itemgetter(0)):

@@ -9,15 +9,12 @@ from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_inde
 from ganger.worker.cluster import Cluster
 
 
-def top_level_job_of(
-    cluster: Cluster, state: State, record: Pod | Group, makers: OwnerLookup | None = None
-) -> Ref:
+def top_level_job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref:
     """Return the top owner of a Pod or group; without one, its root group, or else the Pod itself.
 
-    A group without an owner belongs to the job that created all of its Pods. For a copy of the cluster, pass
-    that copy's owner lookup as `makers`.
+    A group without an owner belongs to the job that created all of its Pods.
     """
-    ownership = ownership_index_for(state, makers or OwnerLookup.for_cluster(cluster), record.namespace)
+    ownership = ownership_index_for(state, OwnerLookup.for_cluster(cluster), record.namespace)
     if (node := ownership.node_of.get(record.subject)) is not None:
         return node.owner_chain[-1].ref
     root = root_group_of(state, record)

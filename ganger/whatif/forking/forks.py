@@ -20,6 +20,7 @@ from ganger.whatif.forking.record_replay import RecordReplayer
 from ganger.whatif.forking.request_replay import RequestReplayer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_copy import folding_simulated_events
 from ganger.worker.cycle_worker import Limits, Worker, earliest_time
 
 _MAX_IN_MEMORY_BYTES = 64 << 20
@@ -27,6 +28,12 @@ _MAX_IN_MEMORY_BYTES = 64 << 20
 
 LIMITS = Limits(seconds=0.1)
 """The limits of one worker step, which set how often the deadline is checked."""
+
+
+class _ForkedCluster(Cluster):
+    def _fold(self, events: Sequence[Event]) -> None:
+        with folding_simulated_events():
+            super()._fold(events)
 
 
 class Fork:
@@ -39,7 +46,7 @@ class Fork:
     def __init__(self, parent: Cluster, moment: Moment, body: bytes, head: int) -> None:
         self.branch = Branch(parent.log, moment.position)
         self.clock = VirtualClock(moment.now)
-        self.cluster = Cluster(
+        self.cluster: Cluster = _ForkedCluster(
             self.branch, BranchSnapshots(self.branch, body, format=SNAPSHOT_FORMAT), clock=self.clock
         )
         has_record = parent.is_observed and moment.position < head

@@ -41,8 +41,8 @@ T = TypeVar("T")
 class Case:
     """The input of all checks: one job in one cluster state at one time (`now`, in microseconds).
 
-    It caches results. In a simulation, `forked_at` is the log position at which the copy began, `made` has
-    the manifests created since, and `original` is the unchanged Case, which cluster messages refer to.
+    It caches results. In a simulation, `forked_at` is the log position at which the copy began, `cluster`
+    has the events since then, too, and `original` is the unchanged Case, which cluster messages refer to.
     """
 
     cluster: Cluster
@@ -51,7 +51,6 @@ class Case:
     ref: Ref
     level: int = 1
     forked_at: int | None = None
-    made: Mapping[int, Mapping[str, Any]] | None = None
     original: "Case | None" = None
     shared: SharedStateCopy | None = None
     """Set where all jobs are asked about. Then no check may need a State of its own."""
@@ -82,7 +81,7 @@ class Case:
 
     @property
     def makers(self) -> OwnerLookup:
-        return OwnerLookup.for_cluster(self.cluster, self.manifests_at, self.forked_at)
+        return OwnerLookup.for_cluster(self.cluster)
 
     @property
     def daemon_pods(self) -> list[Pod]:
@@ -92,7 +91,7 @@ class Case:
         )
 
     def job_of(self, record: Pod | Group) -> Ref:
-        return top_level_job_of(self.cluster, self.state, record, self.makers)
+        return top_level_job_of(self.cluster, self.state, record)
 
     @cached_property
     def record(self) -> Pod | Group | None:
@@ -195,19 +194,18 @@ class Case:
 
     def trial(self) -> Trial:
         """Return a new copy of the cluster at `state`, on which changes can be tested."""
-        return Trial(self.cluster, self.state, self.now, self.made)
+        return Trial(self.cluster, self.state, self.now)
 
     def in_trial_state(self, trial: Trial) -> "Case":
         """Return the same job's Case in `trial`, a changed copy of this cluster state."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
         return Case(
-            self.cluster,
+            trial.cluster,
             trial.state,
             trial.now,
             self.ref,
             self.level,
             forked_at,
-            trial.made,
             self.original or self,
             tests_next_pod=self.tests_next_pod,
         )
@@ -229,10 +227,7 @@ class Case:
         return self.in_trial_state(trial)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
-        """Return manifests by log position, including those created in a simulation."""
-        made = self.made or {}
-        logged = self.cluster.manifests_at({each for each in positions if each not in made})
-        return {**logged, **{each: made[each] for each in positions if each in made}}
+        return self.cluster.manifests_at(positions)
 
     def get(self, kind: ReadKind, name: str) -> dict[str, Any] | None:
         """Return the named object in the job's namespace, or a cluster-wide one; None if it is absent."""

@@ -59,9 +59,7 @@ class DryRunCycle:
     @cached_property
     def _scheduler(self) -> DryRunScheduler:
         if self.reported.gating_system is not None and self.group is not None:
-            return DryRunScheduler(
-                self.cluster, self.group.subject, self.unit.now, admit=self._admit, made=self.unit.trial.made
-            )
+            return DryRunScheduler(self.cluster, self.group.subject, self.unit.now, admit=self._admit)
         single = (
             self.state.is_observe_only
             and self.reported.gang_system is not None
@@ -75,7 +73,6 @@ class DryRunCycle:
             single=single,
             siblings=self._siblings,
             shared=self._shared,
-            made=self.unit.trial.made,
         )
 
     @property

@@ -28,13 +28,13 @@ def count_unhealthy_devices(case: Case, resource: str, nodes: Iterable[str]) -> 
 
 
 def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    cache = case.cluster.state.cached(_capacity_by_node, None, _CapacityCache)
-    made = case.made or {}
+    cache = case.cluster.original.state.cached(_capacity_by_node, None, _CapacityCache)
+    copied_at = case.cluster.copied_at
     capacities: dict[str, int] = {}
     unread: dict[int, NodeRecord] = {}
     for node in nodes:
         record, (then, capacity) = case.state.node_records[node], cache.get(node, (None, {}))
-        if then == record and record.manifest not in made:
+        if then == record and record.manifest <= copied_at:
             capacities[node] = capacity.get(resource, 0)
         else:
             unread[record.manifest] = record
@@ -44,6 +44,6 @@ def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[s
             parse_amounts((manifest.get("status") or {}).get("capacity") or {}),
         )
         capacities[record.key] = capacity.get(resource, 0)
-        if position not in made:
+        if position <= copied_at:
             cache[record.key] = record, capacity
     return capacities

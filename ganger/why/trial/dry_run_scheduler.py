@@ -102,10 +102,9 @@ class SharedStateCopy:
 class DryRunScheduler:
     """Computes ganger's scheduling decision for one Pod or group, now or in the past, changing nothing.
 
-    `admit` lets it pass its queue before each decision. `single=True` drops the gang requirement. `made`
-    has the manifests that exist only on a State copy. Pass `shared` when checking many jobs: a refusal then
-    needs neither a new copy nor a past State. `siblings` are the PodGroups of its tree that were not asked
-    about.
+    `admit` lets it pass its queue before each decision. `single=True` drops the gang requirement. Pass
+    `shared` when checking many jobs: a refusal then needs neither a new copy nor a past State. `siblings` are
+    the PodGroups of its tree that were not asked about.
     """
 
     def __init__(
@@ -116,7 +115,6 @@ class DryRunScheduler:
         *,
         admit: Admission | None = None,
         single: bool = False,
-        made: Mapping[int, Mapping[str, Any]] | None = None,
         shared: SharedStateCopy | None = None,
         siblings: frozenset[str] = frozenset(),
     ) -> None:
@@ -125,7 +123,6 @@ class DryRunScheduler:
         self.now = now
         self.admit = admit
         self.single = single
-        self.made = made
         self.shared = shared
         self.siblings = siblings
         self._opinion: tuple[State, DryRunDecision | None] | None = None
@@ -146,7 +143,7 @@ class DryRunScheduler:
         group = self._group_in(state)
         from ganger.why.trial.admitted_gangs import assume_basic_policy
 
-        trial = Trial(self.cluster, state, 0, self.made)
+        trial = Trial(self.cluster, state, 0)
         if self.admit is not None and group is not None:
             trial, entity = self.admit(state)
             state = trial.state
@@ -185,7 +182,7 @@ class DryRunScheduler:
             started = {state.pods[each.pod].group for each in opinion.decision.bindings}
             if not (started and started <= self.siblings):
                 return None
-            trial = Trial(self.cluster, state, 0, self.made)
+            trial = Trial(self.cluster, state, 0)
             for key in sorted(self.siblings & started):
                 members = state.members_of(key)
                 trial.apply_events([pod_deleted_event(state.pods[pod]) for pod in members.pending])
@@ -311,7 +308,7 @@ class DryRunScheduler:
         """Approximate the State at the refusal from a later snapshot, by removing newer nodes."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
-        return Trial(self.cluster, state, 0, self.made).apply_events(gone).state
+        return Trial(self.cluster, state, 0).apply_events(gone).state
 
     def _entity_in(self, state: State) -> Entity | None:
         record = record_of(state, *self.subject.split("/", 1))

@@ -1,7 +1,7 @@
-"""A Trial: a State in memory without a log, on which things are assumed, edited, decided and run.
+"""A Trial: a State in memory, on which things are assumed, edited, decided and run.
 
 It costs a tenth of a fork of `whatif.forking`. Its positions go on from those of the log, which may have
-other events there. So the manifests of its records must be read from the Trial.
+other events there. So the events of its records must be read from the Trial, or from its `cluster`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -10,14 +10,10 @@ from contextvars import ContextVar
 from copy import copy
 from typing import TYPE_CHECKING, Any, Final
 
-import msgspec
-from msgspec import UNSET
-
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
 from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import (
-    Added,
     Event,
     Payload,
     PodAdded,
@@ -25,7 +21,6 @@ from ganger.domain.log.events import (
     PodBound,
     PodEvicted,
     PodUpdated,
-    Updated,
 )
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
@@ -41,6 +36,8 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
 from ganger.why.trial.setbacks import extend_node_skips_and_pauses, is_termination_overdue
 from ganger.worker.cluster import Cluster
+from ganger.worker.cluster_copy import ClusterCopy, folding_simulated_events
+from ganger.worker.object_views import manifest_in
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
@@ -54,35 +51,47 @@ _BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=N
 class Trial:
     """An in-memory copy of a cluster at `now` (microseconds), on which changes are tried.
 
-    The given State is forked before the first change. If it comes from another Trial, pass that Trial's
-    manifests as `made`, since the log lacks them. `payloads` lists all events applied so far.
+    The given State, which must be a State of `cluster`, is forked before the first change.
     """
 
-    def __init__(
-        self, cluster: Cluster, state: State, now: int, made: Mapping[int, Mapping[str, Any]] | None = None
-    ) -> None:
-        self.cluster = cluster
+    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self.state = state
         self.now = max(now, state.at)
-        self.made = LazyManifests(made)
-        self.payloads: list[Payload] = []
+        self._source = cluster
+        self._cluster: Cluster | None = cluster
+        self._first = state.position + 1
+        self._events: list[Event] = []
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
         self._uids = 0
+
+    @property
+    def cluster(self) -> Cluster:
+        """The cluster to which `state` belongs now: its log has the Trial's events."""
+        if self._cluster is None:
+            self._cluster = ClusterCopy(self._source, self._events, self.state)
+        return self._cluster
+
+    @property
+    def payloads(self) -> list[Payload]:
+        """All events that were applied so far."""
+        return [event.payload for event in self._events]
 
     def fork(self) -> "Trial":
         """Return an independent copy of this Trial in its current state."""
         self._owns_state = False
         other = copy(self)
-        other.made, other.payloads = LazyManifests(self.made), list(self.payloads)
+        other._events = list(self._events)
         return other
 
     def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
         """Return the manifests stored at these event positions. Callers must not modify them."""
         wanted = set(positions)
-        if unread := {each for each in wanted if each not in self.made and each not in self._logged}:
-            self._logged.update(self.cluster.manifests_at(unread))
-        return {each: self.made[each] if each in self.made else self._logged[each] for each in wanted}
+        own = {each: manifest_in(self._events[each - self._first]) for each in wanted if each >= self._first}
+        logged = wanted.difference(own)
+        if unread := logged.difference(self._logged):
+            self._logged.update(self._source.manifests_at(unread))
+        return {each: self._logged[each] for each in logged} | own
 
     def manifest_at(self, position: int) -> Mapping[str, Any]:
         return self.manifests_at((position,))[position]
@@ -250,11 +259,10 @@ class Trial:
     def _append_events(self, payloads: Iterable[Payload]) -> Sequence[Event]:
         events = [Event(at, self.now, each) for at, each in enumerate(payloads, self.state.position + 1)]
         if events:
-            fold(self._writable_state(), events)
-        for event in events:
-            self.payloads.append(payload := event.payload)
-            if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
-                self.made.add(event.position, payload.object)
+            with folding_simulated_events():
+                fold(self._writable_state(), events)
+            self._events += events
+            self._cluster = None
         return events
 
 
@@ -262,34 +270,6 @@ def _prevent_natural_pod_end(state: State, key: str) -> None:
     """Stop a Pod from finishing during the Trial. Node holds still treat its run time as finite."""
     if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
         state.writable_pod(key).run_us = LATEST
-
-
-class LazyManifests(Mapping[int, Mapping[str, Any]]):
-    """A mapping from event position to manifest that decodes each manifest on first access."""
-
-    def __init__(self, earlier: Mapping[int, Mapping[str, Any]] | None) -> None:
-        self._all: dict[int, msgspec.Raw | Mapping[str, Any]] = {}
-        self._all.update(earlier._all if isinstance(earlier, LazyManifests) else earlier or {})
-
-    def add(self, position: int, manifest: msgspec.Raw) -> None:
-        self._all[position] = manifest
-
-    def __getitem__(self, position: int) -> Mapping[str, Any]:
-        found = self._all[position]
-        if not isinstance(found, msgspec.Raw):
-            return found
-        manifest: Mapping[str, Any] = msgspec.json.decode(found)
-        self._all[position] = manifest
-        return manifest
-
-    def __contains__(self, position: object) -> bool:
-        return position in self._all
-
-    def __iter__(self) -> Iterator[int]:
-        return iter(self._all)
-
-    def __len__(self) -> int:
-        return len(self._all)
 
 
 @contextmanager

@@ -348,8 +348,7 @@ def job_deletion_time(case: Case) -> str | None:
     top = case.job.parts[0]
     if top.manifest is not None:
         return metadata_of(top).get("deletionTimestamp")
-    until = case.state.position if case.forked_at is None else case.forked_at
-    gone = newest_event_of(case.cluster.log, ObjectGone.__name__, top.ref.subject, after=0, until=until)
+    gone = newest_event_of(case.cluster.log, ObjectGone.__name__, top.ref.subject, until=case.state.position)
     return None if gone is None else rfc3339(gone.at)
 
 

@@ -115,7 +115,7 @@ class QuotaExceededCheck(CreationCheck):
             )
             return
         # In a fork, the status of a quota lacks the Pods of the jobs that were submitted just before.
-        is_fork = case.original is not None and case.made is None
+        is_fork = case.original is not None and case.original.forked_at is not None
         has_room = all(
             _quota_has_enough_left(quota, total_quota_demand(demands, name)) for name, quota in quotas.items()
         )

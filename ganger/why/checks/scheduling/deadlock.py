@@ -20,7 +20,6 @@ from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.history.lookup.jobs import top_level_job_of
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import pod_will_end
 from ganger.why.checks.check import Check
@@ -132,8 +131,7 @@ def _is_idle_and_partly_bound(job: JobView) -> bool:
 @once_per_state
 def _idle_partly_bound_jobs(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_pods_of(entity)), None) for entity in state.queue.entities.values())
-    real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
-    refs = {top_level_job_of(case.cluster, state, pod) for pod in real}
+    refs = {case.job_of(pod) for pod in first if pod}
     views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind != "Pod")
     return [job for job in views if _is_idle_and_partly_bound(_as_gang(job))]
 
