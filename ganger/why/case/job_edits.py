@@ -4,7 +4,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial, reduce
 from operator import getitem
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
@@ -27,6 +27,8 @@ from ganger.why.counterfactuals.deletions import deletion_remedy
 _SIZE_FIELDS: Final = ("parallelism", "replicas")
 """The fields beside a template that give the number of its Pods."""
 _BUILT_IN_API_GROUPS: Final = ("apps", "batch")
+
+_FieldValues: TypeAlias = dict[FieldPath, int | str]
 
 
 def template_edits(
@@ -65,66 +67,115 @@ def delete_jobs_remedy(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy
 # size of the job, but for Kubernetes' own kinds from an annotation.
 
 
+class _SmallerRole(NamedTuple):
+    """A role that shrinks to `size`. Its size is the field `name` among the `fields` at the path `parent`."""
+
+    role: PodRole
+    size: int
+    parent: FieldPath
+    fields: Manifest
+    name: str
+
+    @property
+    def size_fields(self) -> list[str]:
+        is_below_minimum = (self.fields.get("minReplicas") or 0) > self.size
+        return ["minReplicas", self.name] if is_below_minimum else [self.name]
+
+    @property
+    def lowers_completions(self) -> bool:
+        """Whether the last ranks would run after the others if the completions stayed."""
+        is_indexed = self.fields.get("completionMode") == "Indexed"
+        return is_indexed and self.fields.get("completions") == self.fields[self.name]
+
+
 def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
     """Return a remedy that removes `by` Pods from the job's largest role; None if that is impossible."""
-    if (top := _top_object_if_asked_about(case)) is None:
+    top = _top_object_if_asked_about(case)
+    if top is None or top.reader is None or top.facts is None or top.facts.is_autoscaled:
         return None
-    roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
+    roles = top.facts.roles
+    pods_left = sum(each.number for each in roles) - by
+    smaller = _shrink_largest_role(top, roles, by)
+    labels = _lowered_minimum_labels(roles, pods_left)
+    if smaller is None or labels is None or _minimum_despite_shrinking(case, top) > pods_left:
+        return None
+
+    changes = _lowered_size_fields(smaller) | labels
+    changes_fixed_template = bool(labels) and not _can_edit_template_labels(top)
+    step = follow_up_step_clause(case, is_template=changes_fixed_template)
+    needs_new_job = changes_fixed_template and bool(step) and not top.reader.in_the_way
+    can_patch = not (needs_new_job or top.reader.keeps_its_size)
+    declared = top.reader.declared
+    return Remedy(
+        kind=Fix.LOWER_MINIMUM,
+        phrase=(*_describe_shrinking(top.ref, roles, smaller, labels), *step),
+        edits=_field_edits(declared.name, top.ref, changes),
+        subjects=(top.ref.subject,),
+        before=str(smaller.fields[smaller.name]),
+        after=str(smaller.size),
+        commands=_shrinking_commands(top.ref, declared.kind.group, smaller, changes) if can_patch else (),
+    )
+
+
+def _shrink_largest_role(top: JobPart, roles: Sequence[PodRole], by: int) -> _SmallerRole | None:
+    """Return the largest role without `by` Pods; None if no Pod is left, or no single field has its size."""
     role = max(roles, key=lambda each: each.number, default=None)
-    if role is None or top.reader is None or top.manifest is None or not role.path:
+    if role is None or top.manifest is None or role.number <= by:
         return None
-    total = sum(each.number for each in roles)
-    labelled = [each for each in roles if _role_label_minimum(each) > total - by]
-    if _minimum_despite_shrinking(case, top) > total - by:
-        return None
-    if any(_role_label_minimum(each) > total or not each.path for each in labelled):
-        return None  # other jobs are in its gang, or the label is not its user's
-    size = role.number - by
-    for parent in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
+    for length in range(len(role.path) - 1, 0, -1):
+        parent = role.path[:length]
         fields = _field_at(top.manifest, parent)
         name = next((each for each in _SIZE_FIELDS if isinstance(fields, dict) and each in fields), None)
         if name is None:
             continue
-        if size < 1 or fields[name] < role.number:
+        if fields[name] < role.number:
             return None
-        whose = f"{role.name} in " if len(roles) > 1 else ""
-        names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
-        group = top.reader.declared.kind.group
-        patches = tuple(kubectl_set_field(top.ref, (*parent, each), size, group=group) for each in names)
-        changes: dict[FieldPath, int | str] = {(*parent, each): size for each in names}
-        changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
-        also, step = "", follow_up_step_clause(case, is_template=False)
-        if fields.get("completionMode") == "Indexed" and fields.get("completions") == fields[name]:
-            changes[(*parent, "completions")] = size  # else the last ranks would run after the others
-            also, patches = ", and its completions", (kubectl_replace_fields(top.ref, changes, group=group),)
-        if labelled:  # in one request: a queue could admit the smaller job at once, which fixes its template
-            also += f", and its label min-available to {total - by}"
-            patches = (kubectl_replace_fields(top.ref, changes, group=group),)
-            if not _can_edit_template_labels(top):
-                step = follow_up_step_clause(case, is_template=True)
-                patches = patches if not step or top.reader.in_the_way else ()
-        return Remedy(
-            kind=Fix.LOWER_MINIMUM,
-            phrase=(
-                f"lower {' and '.join(names)} of {whose}",
-                top.ref,
-                f" from {fields[name]} to {size}{also}",
-                *step,
-            ),
-            edits=tuple(
-                ChangeObject(
-                    top.reader.declared.name,
-                    top.ref.key,
-                    partial(_set_field, path[:-1], str(path[-1]), value),
-                )
-                for path, value in changes.items()
-            ),
-            subjects=(top.ref.subject,),
-            before=str(fields[name]),
-            after=str(size),
-            commands=() if top.reader.keeps_its_size else patches,
-        )
+        return _SmallerRole(role, role.number - by, parent, fields, name)
     return None
+
+
+def _lowered_minimum_labels(roles: Sequence[PodRole], pods_left: int) -> _FieldValues | None:
+    """Return the labels `min-available` that must shrink with the job; None if one of them cannot."""
+    total = sum(each.number for each in roles)
+    labelled = [each for each in roles if _role_label_minimum(each) > pods_left]
+    if any(_role_label_minimum(each) > total or not each.path for each in labelled):
+        return None  # other jobs are in its gang, or the label is not its user's
+    return {(*each.path, "metadata", "labels", GANG_MINIMUM): str(pods_left) for each in labelled}
+
+
+def _lowered_size_fields(smaller: _SmallerRole) -> _FieldValues:
+    names = smaller.size_fields
+    if smaller.lowers_completions:
+        names = [*names, "completions"]
+    return {(*smaller.parent, name): smaller.size for name in names}
+
+
+def _describe_shrinking(
+    job: Ref, roles: Sequence[PodRole], smaller: _SmallerRole, labels: _FieldValues
+) -> Phrase:
+    whose = f"{smaller.role.name} in " if len(roles) > 1 else ""
+    values = f" from {smaller.fields[smaller.name]} to {smaller.size}"
+    if smaller.lowers_completions:
+        values += ", and its completions"
+    if labels:
+        values += f", and its label min-available to {next(iter(labels.values()))}"
+    return f"lower {' and '.join(smaller.size_fields)} of {whose}", job, values
+
+
+def _field_edits(kind: str, job: Ref, changes: _FieldValues) -> tuple[Edit, ...]:
+    return tuple(
+        ChangeObject(kind, job.key, partial(_set_field, path[:-1], str(path[-1]), value))
+        for path, value in changes.items()
+    )
+
+
+def _shrinking_commands(
+    job: Ref, api_group: str, smaller: _SmallerRole, changes: _FieldValues
+) -> tuple[str, ...]:
+    if all(path[-1] in smaller.size_fields for path in changes):
+        return tuple(kubectl_set_field(job, path, smaller.size, group=api_group) for path in changes)
+    # In one request: a queue could admit the smaller job at once, which fixes its template.
+    return (kubectl_replace_fields(job, changes, group=api_group),)
 
 
 def lower_minimum_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
