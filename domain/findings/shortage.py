@@ -169,7 +169,9 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     groups: dict[GangPart, int] = {}
     """The groups of a tree that must start together, with the Pods that each needs; empty with a `choice`."""
     unusable_elsewhere: tuple[NodesWithTrait, ...] = ()
-    """For a lasting shortage, the unusable nodes with which another topology domain might be enough."""
+    """The unusable nodes with which another topology domain might be enough."""
+    ruled_out: "tuple[NodeShortage, ...]" = ()
+    """The shortages of other domains that have room for the first row. Their first topology names them."""
     hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()
     """Other groups that could start by themselves but never have room, each with its own shortage."""
 

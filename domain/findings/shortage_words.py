@@ -65,6 +65,7 @@ def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
             yield from _holder_details(row.holders)
     for nodes in shortage.unusable_elsewhere[:MAX_TRAITS]:
         yield (f"in another {shortage.topology[-1].noun}, {describe_nodes(nodes)}",)
+    yield from map(_describe_ruled_out_domain, shortage.ruled_out)
     for group, own in shortage.hopeless:
         yield (f"waiting will never start {group.name}: ", *describe_shortage(own))
 
@@ -243,6 +244,23 @@ def _describe_missing_domain(shortage: NodeShortage, topology: Topology) -> Phra
     if any(row.domains for row in shortage.rows):
         return (who, f" must be in one {topology.noun}, and no {topology.noun} suits all its Pods")
     return (who, f" must be in one {topology.noun}, and its nodes have no value for the label {topology.key}")
+
+
+def _describe_ruled_out_domain(shortage: NodeShortage) -> Phrase:
+    topology, *inner = shortage.topology
+    row = shortage.rows[0]
+    verdict = "does not fit now either" if shortage.horizon is Horizon.NOW and row.usable else "is ruled out"
+    opening = f"{topology.noun} {topology.domain} {verdict}: "
+    if inner:
+        return (opening, "there, ", *describe_shortage(shortage))
+    if row.usable:
+        room = _domain_room_text(row, shortage.horizon)
+        lack = f" {_need_text(row, shortage.horizon)}, and {topology.domain} has {room}"
+    else:
+        unusable = [*map(describe_nodes, (*row.closed, *row.too_small))]
+        obstacle = "; ".join(unusable[:MAX_TRAITS]) or f"{topology.domain} has none"
+        lack = f" nodes with {row.selector or _requests_text(row)}, and {obstacle}"
+    return (opening, *_subject(shortage, row, "needs"), lack)
 
 
 def _domains_of_row(shortage: NodeShortage, row: ShortageRow) -> Iterator[Phrase]:

@@ -104,6 +104,7 @@ def _kinds_in_node_shortage(shortage: NodeShortage) -> Iterator[str]:
         if topology.unlabelled:
             yield f"a node lacks the label {topology.key}"
     yield from _kinds_of_nodes(shortage.unusable_elsewhere[:MAX_TRAITS])
+    yield from (f"another {each.topology[0].key} is ruled out" for each in shortage.ruled_out)
     yield from (f"{group.name} never has room" for group, _ in shortage.hopeless)
 
 

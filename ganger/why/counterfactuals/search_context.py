@@ -69,16 +69,19 @@ class SearchContext:
 
     @cached_property
     def shortfall(self) -> RoomShortfall:
-        return self._shortfall_in(self.state)
+        today = None if self.before_jobs_end is None else self.shortfall_before_jobs_end
+        return self._shortfall_in(self.state, today)
 
     @cached_property
     def shortfall_before_jobs_end(self) -> RoomShortfall:
         return self.shortfall if self.before_jobs_end is None else self._shortfall_in(self.before_jobs_end)
 
-    def _shortfall_in(self, state: State) -> RoomShortfall:
+    def _shortfall_in(self, state: State, today: RoomShortfall | None = None) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
         needed = len(self.waiting_pods) if root is None else self.state.count_missing_pods(root)
-        return RoomShortfall(state, self.pods_to_place, needed, None if root is None else root.topology_key)
+        return RoomShortfall(
+            state, self.pods_to_place, needed, None if root is None else root.topology_key, today
+        )
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:

@@ -23,9 +23,19 @@ class RoomShortfall:
 
     `missing` is the number of Pods without room, at least 1. `resources` names every resource that a node
     offers. Arrays have one element for each node.
+
+    If the running jobs were removed from `state`, the shortfall of `today` breaks ties of nodes and domains.
     """
 
-    def __init__(self, state: State, pods: Sequence[Pod], needed: int, topology_key: str | None) -> None:
+    def __init__(
+        self,
+        state: State,
+        pods: Sequence[Pod],
+        needed: int,
+        topology_key: str | None,
+        today: "RoomShortfall | None" = None,
+    ) -> None:
+        self._today = today
         usage = state.nodes.usage_for_cycle()
         shapes = Counter(pod.spec.shape for pod in pods)
         ((shape, count),) = shapes.most_common(1)
@@ -120,12 +130,21 @@ class RoomShortfall:
 
     def nodes_nearest_to_fitting(self) -> Iterator[str]:
         """Yield all node names: usable nodes first, ordered by how little they lack for one more Pod."""
+        percent = self._lacking_percent()
+        percent_today = percent
+        if self._today is not None and self._today._names == self._names:
+            percent_today = self._today._lacking_percent()
+        cannot_gain = self._room_if_empty <= self._room
+        order = np.lexsort((percent_today, percent, ~self._allowed, ~self._preferred, cannot_gain))
+        return (self._names[row] for row in order.tolist())
+
+    def _lacking_percent(self) -> AmountArray:
+        """Return how much of a request each node lacks for one more Pod, by its scarcest resource."""
         percent: AmountArray = np.zeros(len(self._names), dtype=np.int64)
         for name, asked in self._asked.items():
             left = np.minimum(self._free[name] - self._room * asked, asked)
             percent = np.maximum(percent, ((asked - left) * 100 // asked).astype(np.int64))
-        order = np.lexsort((percent, ~self._allowed, ~self._preferred, self._room_if_empty <= self._room))
-        return (self._names[row] for row in order.tolist())
+        return percent
 
     def lacking_resources(self, node: str) -> list[str]:
         """Return the resources whose current use limits how many waiting Pods fit on `node`."""
@@ -148,5 +167,10 @@ class RoomShortfall:
         """The nodes of the domain with the most room, among those that are large enough."""
         now, if_empty = self._room_by_domain, self._sum_by_domain(self._room_if_empty)
         domains = sorted(each for each in now if each is not None)
-        best = max(domains, key=lambda each: (min(if_empty[each], self._needed), now[each]), default=None)
+        today = (self._today or self)._room_by_domain
+        best = max(
+            domains,
+            key=lambda each: (min(if_empty[each], self._needed), now[each], today[each]),
+            default=None,
+        )
         return np.array([each == best for each in self._domains], dtype=np.bool_)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from functools import cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, PutObject
@@ -15,38 +15,33 @@ from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import plan_job_with_all_pods
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import as_user_manifest
+from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.trial.trial import Trial
 
 _MOST_MOVED: Final = 2
 
 
+class _Move(NamedTuple):
+    pods: list[Pod]
+    targets: list[str]
+
+
 def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: SearchBudget) -> Remedy | None:
     """Propose to move the fewest Pods of the one or two Deployments that `deletion` stops.
 
-    The job must fit in `later`, and the Pods must fit on other nodes now. Raises `BudgetExhausted`.
+    The job must fit in `later`, and the Pods must fit on other nodes now. Of equally small moves, it takes
+    one that starts the job now. Raises `BudgetExhausted`.
     """
     jobs = list(map(Ref.parse, deletion.subjects))
     if len(jobs) > _MOST_MOVED or any(job.kind != "Deployment" for job in jobs):
         return None
-
-    @cache
-    def nodes_of_job_without(keys: tuple[str, ...]) -> set[str]:
-        budget.spend()
-        after = later.after_edits([DeleteObject(POD.name, key) for key in keys])
-        plan = None if after is None else plan_job_with_all_pods(after)
-        if plan is None or plan.entity is None or plan.entity.gate is not None:
-            return set()
-        return {each.node for each in plan.trial.decide(plan.entity).bindings}
-
-    every = sorted((str(pod.node), pod.key) for job in jobs for pod in later.for_other_job(job).job.bound)
-    keys = minimal_subset([key for _, key in every], lambda some: bool(nodes_of_job_without(some)))
-    if not (pods := [case.state.pods[key] for key in keys]) or case.state.has_claims(pods):
+    every = _pods_nearest_to_room(case, later, jobs)
+    moves = (_find_move(case, when, every, budget) for when in ([case] if later is case else [case, later]))
+    move = min(filter(None, moves), key=lambda each: len(each.pods), default=None)
+    if move is None:
         return None
-    budget.spend()
-    targets = _schedule_elsewhere(case, pods, nodes_of_job_without(keys))
-    if targets is None:
-        return None
+    pods, targets = move
     sources = first_few(sorted({str(pod.node) for pod in pods}))
     return Remedy(
         kind=Fix.MOVE_SERVICE,
@@ -58,6 +53,38 @@ def move_services_remedy(case: Case, later: Case, deletion: Remedy, budget: Sear
         edits=tuple(edit for move in zip(pods, targets, strict=True) for edit in _move_edits(case, *move)),
         subjects=deletion.subjects,
     )
+
+
+def _pods_nearest_to_room(case: Case, later: Case, services: Sequence[Ref]) -> list[str]:
+    """Return the keys of the services' Pods, first those in the domain and on the nodes that lack least."""
+    plan = plan_job_with_all_pods(later)
+    root = None if plan.entity is None else plan.trial.state.group_of(plan.entity.name)
+    key = None if root is None else root.topology_key
+    today = RoomShortfall(case.state, plan.pods, len(plan.pods), key)
+    nodes = RoomShortfall(later.state, plan.pods, len(plan.pods), key, today).nodes_nearest_to_fitting()
+    rank = {node: index for index, node in enumerate(nodes)}
+    pods = (pod for job in services for pod in later.for_other_job(job).job.bound if pod.node in rank)
+    return [pod.key for pod in sorted(pods, key=lambda pod: (rank[str(pod.node)], pod.key))]
+
+
+def _find_move(case: Case, when: Case, movable: Sequence[str], budget: SearchBudget) -> _Move | None:
+    """Return the fewest of the `movable` Pods without which the job fits in `when`, with their new nodes."""
+
+    @cache
+    def nodes_of_job_without(keys: tuple[str, ...]) -> set[str]:
+        budget.spend()
+        after = when.after_edits([DeleteObject(POD.name, key) for key in keys])
+        plan = None if after is None else plan_job_with_all_pods(after)
+        if plan is None or plan.entity is None or plan.entity.gate is not None:
+            return set()
+        return {each.node for each in plan.trial.decide(plan.entity).bindings}
+
+    keys = minimal_subset(movable, lambda some: bool(nodes_of_job_without(some)), guess=1)
+    if not (pods := [case.state.pods[key] for key in keys]) or case.state.has_claims(pods):
+        return None
+    budget.spend()
+    targets = _schedule_elsewhere(case, pods, nodes_of_job_without(keys))
+    return None if targets is None else _Move(pods, targets)
 
 
 def _schedule_elsewhere(case: Case, pods: Sequence[Pod], nodes_of_job: set[str]) -> list[str] | None:

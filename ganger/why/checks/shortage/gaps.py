@@ -23,12 +23,16 @@ from ganger.why.explaining.topology_domains import domain_noun
 
 
 class Gap(NamedTuple):
-    """Needs that `nodes` do not meet. `size` is the number of Pods that lack room."""
+    """Needs that `nodes` do not meet. `size` is the number of Pods that lack room.
+
+    `ruled_out` has the gaps of other domains, which have room for the first need but lack something else.
+    """
 
     needs: tuple[Need, ...]
     nodes: Rows
     size: Fraction
     topology: tuple[Topology, ...] = ()
+    ruled_out: "tuple[Gap, ...]" = ()
 
 
 class _DomainRank(NamedTuple):
@@ -36,10 +40,14 @@ class _DomainRank(NamedTuple):
     lacks_some_nodes: bool
     gap_size: Fraction
     is_not_awaited: bool
+    lacking_now: int
 
 
 class GapFinder:
-    """Counts demands against one capacity. Of equally good domains, it takes one with `awaited` nodes."""
+    """Counts demands against one capacity.
+
+    Of equally good domains, it takes one with `awaited` nodes, and then the one with the most room now.
+    """
 
     def __init__(self, capacity: NodeCapacity, awaited: Mask | None = None) -> None:
         self._capacity = capacity
@@ -83,7 +91,8 @@ class GapFinder:
             passed_over=_domains_with_more_room(ranks, best),
             unlabelled=self._unlabelled_nodes(key, gaps[best], nodes),
         )
-        return gaps[best]._replace(topology=(topology, *gaps[best].topology))
+        ruled_out = (*self._ruled_out_domains(topology, gaps, horizon), *gaps[best].ruled_out)
+        return gaps[best]._replace(topology=(topology, *gaps[best].topology), ruled_out=ruled_out)
 
     def _gap_within(self, demand: Demand, horizon: Horizon, nodes: Rows) -> Gap | None:
         """Find a gap on `nodes`, which already meet the group's own constraint."""
@@ -152,7 +161,16 @@ class GapFinder:
         )
         further_groups = len(groups) - len(fitting) - 1
         size = gaps[best].size + further_groups * sum(need.pod_count for need in needs)
-        return gaps[best]._replace(size=size, topology=(topology,))
+        ruled_out = tuple(self._ruled_out_domains(topology, gaps, horizon))
+        return gaps[best]._replace(size=size, topology=(topology,), ruled_out=ruled_out)
+
+    def _ruled_out_domains(self, best: Topology, gaps: dict[str, Gap], horizon: Horizon) -> Iterator[Gap]:
+        """Yield the gaps of the other domains that have what the best domain is said to lack."""
+        need = gaps[str(best.domain)].needs[0]
+        explained = {best.domain, *best.passed_over, *(best.replicas.fitting if best.replicas else ())}
+        for name, gap in gaps.items():
+            if name not in explained and need.room(self._capacity, horizon, gap.nodes) >= need.number:
+                yield gap._replace(topology=(Topology(best.key, best.noun, best.group, name), *gap.topology))
 
     def _unlabelled_nodes(self, key: str, gap: Gap, nodes: Rows) -> tuple[str, ...]:
         """Return the nodes that would suit the gap's first need if they had the label `key`."""
@@ -175,7 +193,10 @@ class GapFinder:
         needs = self._needs_of(demand).by_kind
         has_nodes = all(need.room(self._capacity.without_own_pods, Horizon.IF_EMPTY, nodes) for need in needs)
         is_awaited = self._awaited is not None and self._awaited[nodes].any()
-        return _DomainRank(is_never_enough, not has_nodes, gap.size, not is_awaited)
+        lacking_now = sum(
+            max(need.number - need.room(self._capacity, Horizon.NOW, nodes), 0) for need in needs
+        )
+        return _DomainRank(is_never_enough, not has_nodes, gap.size, not is_awaited, lacking_now)
 
     def _needs_of(self, demand: Demand) -> GroupNeeds:
         if id(demand) not in self._needs:

@@ -23,7 +23,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.case.unhealthy_devices import count_unhealthy_devices
-from ganger.why.checks.shortage.capacity import NodeCapacity
+from ganger.why.checks.shortage.capacity import NodeCapacity, requests_of
 from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of_entity
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
@@ -135,6 +135,7 @@ def shortage_of_demands(
                 enclosing_group=_enclosing_group(case, waiting.entity, demand),
                 groups=_groups_starting_together(demand),
                 unusable_elsewhere=_unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else (),
+                ruled_out=tuple(_ruled_out_domains(gap, demand, capacity, horizon)) if occupants else (),
                 hopeless=tuple(islice(_hopeless_groups(others), _MAX_ROWS)),
             )
     return None
@@ -152,7 +153,7 @@ def _unusable_nodes_elsewhere(
     gap: Gap, capacity: NodeCapacity, horizon: Horizon
 ) -> tuple[NodesWithTrait, ...]:
     """Return the unusable nodes of the other domains that might be enough with these nodes."""
-    if horizon is Horizon.NOW or len(gap.topology) != 1:
+    if len(gap.topology) != 1:
         return ()
     (topology,) = gap.topology
     if topology.domain is None or topology.is_pinned:
@@ -163,12 +164,24 @@ def _unusable_nodes_elsewhere(
     is_unusable = capacity.access(need.shape).selected & (if_empty == 0)
     domains = capacity.columns.domains(topology.key)
     room = domains.sum_by_domain(need.room_per_node(capacity, horizon, nodes))
+    if horizon is Horizon.NOW:  # a busy node does not look free
+        resource, request = next(iter(requests_of(need.shape).items()))
+        is_unusable &= capacity.free(resource, horizon) >= request
     gain = domains.sum_by_domain(is_unusable * if_empty.max())
-    has_usable_nodes = domains.sum_by_domain(if_empty) > 0
-    is_near = has_usable_nodes & (room < need.number) & (room + gain >= need.number)
+    sizes = [capacity.allocatable(name) >= amount for name, amount in requests_of(need.shape).items()]
+    has_large_nodes = domains.sum_by_domain(if_empty + (is_unusable & np.logical_and.reduce(sizes))) > 0
+    is_near = has_large_nodes & (room < need.number) & (room + gain >= need.number)
     is_near[domains.names.index(topology.domain)] = False
     near_nodes = nodes[np.isin(domains.of, np.flatnonzero(is_near))]
     return RowMaker(capacity, need, near_nodes, horizon).unusable_nodes()
+
+
+def _ruled_out_domains(
+    best: Gap, demand: Demand, capacity: NodeCapacity, horizon: Horizon
+) -> Iterator[NodeShortage]:
+    for gap in best.ruled_out[:_MAX_ROWS]:
+        rows = tuple(_make_rows(gap, demand, capacity, horizon, None))
+        yield NodeShortage(horizon=horizon, rows=rows, topology=gap.topology)
 
 
 def _hopeless_groups(
