@@ -9,6 +9,8 @@ from itertools import count, islice
 from operator import add, or_
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
@@ -23,6 +25,7 @@ from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.domain.workloads.jobs.daemon_pods import daemon_pods_among
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
+from ganger.why.counterfactuals.extra_nodes import explain_extra_nodes
 from ganger.why.counterfactuals.node_labels import labels_selected_by
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.shortfall import RoomShortfall
@@ -43,7 +46,7 @@ class _NewNodes(NamedTuple):
 
 
 def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Yield a remedy that adds the fewest nodes with which the job starts; ties go by node name."""
+    """Yield a remedy that adds the fewest nodes with which the job starts; ties go by today's room."""
     models, most = _model_nodes(context), min(len(context.pods_to_place), _MAX_NEW_NODES)
     of_one_kind = (
         _NewNodes([each] * most, context.shortfall.new_nodes_needed(each))
@@ -59,6 +62,9 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
                 )
                 or best
             )
+    if best is not None and not prover.has_fixed_edits:
+        yield _with_reason_for_number(context, *best)
+        return
     if best is None and _needs_new_node_kind(context, models):
         requests = [
             Counter({name: int(amount) for name, amount in pod.spec.shape.requests})
@@ -71,6 +77,16 @@ def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy
         best = _search_other_zones(context, prover, [models[0]] * most)
     if best is not None:
         yield best[1]
+
+
+def _with_reason_for_number(context: SearchContext, number: int, remedy: Remedy) -> Remedy:
+    """Say why `remedy` adds `number` nodes of one kind, if fewer would have enough GPUs."""
+    if number == 1 or len(remedy.subjects) > 1 or remedy.evicts:
+        return remedy
+    model = remedy.subjects[0].removeprefix("Node/")
+    new_node = _facts_of_new_node_like(context, model)
+    clause = explain_extra_nodes(context, new_node, _daemon_set_requests(context, model), number)
+    return replace(remedy, phrase=(*remedy.phrase, *clause))
 
 
 def _new_nodes_across_domains(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
