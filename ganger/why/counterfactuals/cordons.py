@@ -24,6 +24,7 @@ from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.fewest_groups import for_fewest_groups
 from ganger.why.counterfactuals.search_context import SearchContext, combine_remedies, remedy_naming_pods
 from ganger.why.counterfactuals.trials import Prover
 from ganger.why.explaining.misfits.closed_nodes import closed_domains_for_group
@@ -201,9 +202,9 @@ def _remove_taints(node: Manifest, matches: Callable[[Taint], bool]) -> None:
 def search_tolerations(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Yield a remedy that adds tolerations to the waiting Pods; they need not be recreated for it."""
     for taints in _untolerated_taints(context)[:_MAX_TAINTS]:
-        proved = prover.prove(_toleration_remedy(context, taints))
+        proved = prover.prove(_toleration_remedy(taints, context.waiting_pods))
         if proved is not None:
-            yield proved
+            yield for_fewest_groups(context, prover, proved, partial(_toleration_remedy, taints))
             return
 
 
@@ -226,7 +227,7 @@ def _repels_waiting_pod(context: SearchContext, taint: Taint) -> bool:
     return any(not is_taint_tolerated(taint, shape.tolerations) for shape in context.shapes)
 
 
-def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remedy:
+def _toleration_remedy(taints: Sequence[Taint], waiting: Sequence[Pod]) -> Remedy:
     def untolerated_taints(pod: Pod) -> list[Taint]:
         return [taint for taint in taints if not is_taint_tolerated(taint, pod.spec.shape.tolerations)]
 
@@ -234,12 +235,13 @@ def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remed
         for taint in missing:
             add_toleration(taint, manifest["spec"])
 
-    pods = list(filter(untolerated_taints, context.waiting_pods))
+    pods = list(filter(untolerated_taints, waiting))
     edits = tuple(
         ChangeObject("Pod", pod.key, partial(add_tolerations, untolerated_taints(pod))) for pod in pods
     )
-    every = ", ".join(map(format_taint, taints))
-    words = f"add {by_count(len(taints), 'a toleration', 'tolerations')} for {every} to"
+    added = dict.fromkeys(taint for pod in pods for taint in untolerated_taints(pod))
+    every = ", ".join(map(format_taint, added))
+    words = f"add {by_count(len(added), 'a toleration', 'tolerations')} for {every} to"
     return remedy_naming_pods(Remedy(kind=Fix.TOLERATE, phrase=(words,), edits=edits, after=every), pods)
 
 

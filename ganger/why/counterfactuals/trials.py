@@ -6,6 +6,7 @@ waiting jobs can take the room is a later question, which `rivals.py` answers.
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Hashable, Sequence
+from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.remedy_kinds import FEWER_RULES_KINDS
+from ganger.why.counterfactuals.search_budget import BudgetExhausted
 
 T = TypeVar("T", bound=Hashable)
 
@@ -23,6 +25,9 @@ SurelyNeeded: TypeAlias = Callable[[Sequence[T]], Collection[T]]
 _FEW_ITEMS: Final = 4
 """So few items are left out one by one, and not in halves."""
 
+_MAX_TRIALS_OF_PARTS: Final = 24
+"""So many trials may go into one remedy that is already known to help."""
+
 
 class TrialResult(NamedTuple):
     """The result of a trial on a copy of the cluster: whether the object started, and the evicted Pods."""
@@ -30,6 +35,12 @@ class TrialResult(NamedTuple):
     started: bool
     evicted: tuple[str, ...] = ()
     wastes_gpus: bool = False
+    placed: int = 0
+    """How many of the Pods that were asked about got a node."""
+
+    def is_as_good_as(self, other: "TrialResult") -> bool:
+        harms_more = self.wastes_gpus > other.wastes_gpus or not set(self.evicted) <= set(other.evicted)
+        return self.started and self.placed >= other.placed and not harms_more
 
 
 class TrialFork(Protocol):
@@ -76,6 +87,22 @@ def minimal_subset(
     return subset
 
 
+def needed_parts(parts: Sequence[T], has_same_result: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
+    """Return the `parts` of a tested remedy, less each part without which a trial `has_same_result`.
+
+    A part stays if no trial or no budget is left for it. So the returned parts were always tested together.
+    """
+    results = {tuple(parts): True}
+
+    def is_enough(some: tuple[T, ...]) -> bool:
+        if some not in results and len(results) <= _MAX_TRIALS_OF_PARTS:
+            with suppress(BudgetExhausted):
+                results[some] = has_same_result(some)
+        return results.get(some, False)
+
+    return minimal_subset(parts, is_enough)
+
+
 class Prover:
     """Tests on a copy of the cluster whether candidate remedies start the waiting job.
 
@@ -88,6 +115,10 @@ class Prover:
         self._before = before
         self._after = after
         self.not_helpful: list[Remedy] = []
+
+    @property
+    def has_fixed_edits(self) -> bool:
+        return bool(self._before or self._after)
 
     def prove(self, candidate: Remedy) -> Remedy | None:
         """Return `candidate` if the object starts with it on a fork, else None."""
@@ -128,8 +159,25 @@ class Prover:
             self.not_helpful.append(make(items))
         return None
 
+    def without_needless_parts(
+        self, proved: Remedy, parts: Sequence[T], make: Callable[[Sequence[T]], Remedy]
+    ) -> Remedy:
+        """Return `proved`, which is `make(parts)`, with only the parts that its result needs."""
+        every = tuple(parts)
+        result_of = cache(lambda some: self._run_trial(make(some).edits))
+
+        def has_same_result(some: tuple[T, ...]) -> bool:
+            return result_of(some).started and result_of(some).is_as_good_as(result_of(every))
+
+        if (needed := needed_parts(every, has_same_result)) == every:
+            return proved
+        return self._with_result(make(needed), result_of(needed)) or proved
+
     def _test_candidate(self, candidate: Remedy) -> Remedy | None:
-        result = self._run_trial(candidate.edits)
+        return self._with_result(candidate, self._run_trial(candidate.edits))
+
+    @staticmethod
+    def _with_result(candidate: Remedy, result: TrialResult) -> Remedy | None:
         is_moved = candidate.kind in (Fix.TOLERATE, *FEWER_RULES_KINDS, Fix.LABEL_NODES)
         misplaces = candidate.misplaces or (is_moved and result.wastes_gpus)
         return replace(candidate, evicts=result.evicted, misplaces=misplaces) if result.started else None

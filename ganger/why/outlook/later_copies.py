@@ -111,7 +111,7 @@ def copy_after_running_jobs(case: Case) -> LaterCopy:
     if not published_policy_events(case.state, scheduler):
         scheduler = ""
     spared = frozenset(
-        (*_own_running_job(case), *jobs_required_by_affinity(case), *case.cached(_jobs_required_for_quorum))
+        (*_own_running_job(case), *jobs_required_by_affinity(case), *case.cached(jobs_required_for_quorum))
     )
     return case.cached_for_all_jobs(
         lambda _: _end_running_jobs(case, spared, scheduler), (LaterCopy, spared, scheduler)
@@ -126,7 +126,7 @@ def _own_running_job(case: Case) -> Iterator[Ref]:
             yield own.ref
 
 
-def _jobs_required_for_quorum(case: Case) -> list[Ref]:
+def jobs_required_for_quorum(case: Case) -> list[Ref]:
     """Return the running jobs of the same gang without which its waiting Pods would lack their quorum."""
     waiting = next(iter(case.job.pending), None)
     root = None if waiting is None else root_group_of(case.state, waiting)

@@ -59,9 +59,11 @@ def _complete_remedy_with_nodes(
     if not (helpful and helpful.changes):
         return None
     nodes = replace(helpful.changes[0], commands=kubectl_commands_for(case, helpful.changes[0].edits))
+    whole = _merge_remedies([*parts, nodes])
     if parts and not nodes.commands:  # the quota's command alone would admit a job that has no room
-        nodes = replace(nodes, phrase=("first ", *nodes.phrase))
-    return verify_remedy(case, findings, _merge_remedies([*parts, nodes]), budget)
+        first = replace(nodes, phrase=("first ", *nodes.phrase))
+        whole = replace(whole, phrase=combine_remedies(*parts, first).phrase)
+    return verify_remedy(case, findings, whole, budget)
 
 
 def _merge_remedies(parts: Sequence[Remedy]) -> Remedy:

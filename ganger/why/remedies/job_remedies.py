@@ -17,7 +17,7 @@ from ganger.domain.findings.finding import Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, FEWER_RULES_KINDS
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import by_count, format_pod_names
+from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.creation.template_defaults import template_as_created
@@ -277,6 +277,8 @@ class _RemedyTranslator:
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
+        if ref.kind != POD_GROUP and 1 < len(roles) < len(self._roles):
+            what = f"templates {first_few(role.name for role in roles)}"
         note = ""
         if ref.kind != POD_GROUP and not all(role.path for role in roles):  # no manifest has these values
             what = f"{name} Pods".lstrip()

@@ -178,8 +178,12 @@ def search_changes_on(
         payloads = changed.payloads[len(trial.payloads) :]
         if evicted is None or relies_on_node_recovery(state, changed.state, entity, payloads):
             return TrialResult(started=False)
-        nodes = {each.node for each in payloads if isinstance(each, PodBound | PodAssumed)}
-        return TrialResult(True, evicted, suitability is not None and suitability.is_any_not_meant(nodes))
+        nodes = {each.pod: each.node for each in payloads if isinstance(each, PodBound | PodAssumed)}
+        wastes_gpus = suitability is not None and suitability.is_any_not_meant(set(nodes.values()))
+        placed = sum(
+            changed.state.pods[key].group not in siblings for key in nodes if key in changed.state.pods
+        )
+        return TrialResult(True, evicted, wastes_gpus, placed)
 
     with budget_interrupts_cel(budget):
         return find_helpful_changes(

@@ -6,6 +6,7 @@ Each remedy is found and tested for the job alone. Then it gets its side effects
 import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
@@ -42,6 +43,7 @@ from ganger.why.remedies.judging import (
     verify_against_other_stages,
     verify_remedy,
 )
+from ganger.why.remedies.needless_parts import without_needless_parts
 from ganger.why.remedies.side_effects import with_side_effects
 
 _NOT_FIXED_BY_ROOM: Final = (
@@ -128,9 +130,9 @@ class _RemedyTests:
         ]
         with self._skip_search_on_failure("more quota with more nodes"):
             findings = self._with_quota_and_nodes_remedy(findings, proposed)
+        known = [each for finding in findings for each in finding.remedies]
         index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
         if index is not None and not self._waits_for_stuck_member() and not _has_outdated_pods(findings):
-            known = [each for finding in findings for each in finding.remedies]
             with self._skip_search_on_failure("changes of the nodes and of the job"):
                 for found in filter(
                     None, (_adapt_to_volcano_or_kai(self._case, each) for each in self._search_remedies())
@@ -139,6 +141,9 @@ class _RemedyTests:
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
+        with self._skip_search_on_failure("needless parts of the changes"):
+            verify = partial(verify_remedy, self._case, self._findings, budget=self._budget)
+            findings = without_needless_parts(self._case, findings, known, verify)
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
         if is_at_zero or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings):
             findings = list(map(_without_added_nodes, findings))

@@ -23,7 +23,11 @@ from ganger.why.counterfactuals.deletions import search_jobs_to_wait_for
 from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.counterfactuals.trials import minimal_subset
 from ganger.why.outlook.competing_jobs import job_of_queried_object
-from ganger.why.outlook.later_copies import jobs_required_by_affinity, users_of_nodes
+from ganger.why.outlook.later_copies import (
+    jobs_required_by_affinity,
+    jobs_required_for_quorum,
+    users_of_nodes,
+)
 from ganger.why.outlook.prospect import findings_left_for_job_alone
 from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
@@ -68,6 +72,7 @@ def _describe_tested_wait(case: Case, findings: Sequence[Finding], wait: Remedy)
         job_of_queried_object(case),
         *(part.ref for part in case.job.parts),
         *jobs_required_by_affinity(case),
+        *case.cached(jobs_required_for_quorum),
     }
     ending = [job for job in users_of_nodes(case).ending if job not in spared]
     return describe_wait([Ref.parse(each) for each in wait.subjects], ending, may_be_enough)
