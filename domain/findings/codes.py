@@ -128,23 +128,3 @@ BEHIND_CODES: Final = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
 """The causes that a job would not have if no other job waited."""
 BEFORE_NODES_CODES: Final = (*QUOTA_CODES, *BEHIND_CODES, Code.QUEUE_TOPOLOGY)
 """The causes before the scheduling stage that more quota or more nodes can lift."""
-CONTENTION_CODES: Final = frozenset(
-    (
-        *BEFORE_NODES_CODES,
-        Code.QUEUE_NO_RECLAIM,
-        Code.SCHEDULING_AFFINITY,
-        Code.SCHEDULING_CORDONS,
-        Code.SCHEDULING_HELD_BY_TERMINATING,
-        Code.SCHEDULING_HELD_FOR_ANOTHER,
-        Code.SCHEDULING_NO_SCALE_UP,
-        Code.SCHEDULING_NODE_AVOIDED,
-        Code.SCHEDULING_PORTS,
-        Code.SCHEDULING_RESOURCE_CLAIMS,
-        Code.SCHEDULING_RESOURCES,
-        Code.SCHEDULING_ROOM,
-        Code.SCHEDULING_ROOM_BY_PREEMPTION,
-        Code.SCHEDULING_TAINTS,
-        Code.SCHEDULING_TOPOLOGY,
-    )
-)
-"""The causes that the end of other jobs may lift. With a cordon or a taint, they may free other nodes."""

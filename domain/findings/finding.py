@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from ganger.domain.findings.codes import BEFORE_NODES_CODES, CONTENTION_CODES, NOT_READ, Code
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, NOT_READ, Code
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
@@ -52,6 +52,15 @@ class Outlook(enum.StrEnum):
     IDLE = "idle"
     """It does not try to start: it has ended, is stopped, or is not due."""
     UNKNOWN = "unknown"
+
+
+class Refusal(enum.Enum):
+    """How a scheduler refuses a job's Pods. A test on a copy decides whether waiting lifts either kind."""
+
+    BY_NODES = enum.auto()
+    """Too few nodes take the Pods, by whichever rule."""
+    OUTRIGHT = enum.auto()
+    """No node is to blame: a claim is missing, members differ, or the attempt fails with an error."""
 
 
 class Topic(enum.StrEnum):
@@ -203,6 +212,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     Kubernetes component, and `agrees` is whether ganger finds the same cause; None if either cannot tell.
     `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
 
+    `refusal` is set if the finding says why a scheduler refuses the Pods, or would refuse them.
     With `never`, a count has proved that the end of all other jobs is not enough. `is_unmodelled` means that
     a program decides whose rules or objects ganger does not know, so that it cannot tell if waiting helps.
 
@@ -231,6 +241,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     repeats: tuple[str, ...] = ()
     is_unmodelled: bool = False
     never: bool = False
+    refusal: Refusal | None = None
     topic: Topic | None = None
     shortage: NodeShortage | QuotaShortage | None = None
     standing: str = ""
@@ -295,12 +306,20 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
 
     @property
+    def lacks_nodes(self) -> bool:
+        return self.needs_change and self.refusal is Refusal.BY_NODES
+
+    @property
+    def needs_test_of_waiting(self) -> bool:
+        """Whether only a copy of the cluster can tell if the end of other jobs lifts this cause."""
+        lacks_quota = self.code in (*BEFORE_NODES_CODES, Code.QUEUE_NO_RECLAIM)
+        is_settled = self.never or self.is_unmodelled
+        return self.needs_change and (self.refusal is not None or lacks_quota) and not is_settled
+
+    @property
     def is_contention(self) -> bool:
         """Whether the job lacks nodes or quota that other jobs may use. Only a test tells if they do."""
-        is_shared = self.code in CONTENTION_CODES or (
-            self.code == Code.SCHEDULING_VOLUMES and any(each.kind == "Pod" for each in self.objects)
-        )
-        return self.needs_change and is_shared and not (self.never or self.is_unmodelled)
+        return self.needs_test_of_waiting and self.refusal is not Refusal.OUTRIGHT
 
     @property
     def leaves_placement_open(self) -> bool:

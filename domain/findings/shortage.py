@@ -174,6 +174,8 @@ class NodeShortage(msgspec.Struct, frozen=True, kw_only=True):
     """The shortages of other domains that have room for the first row. Their first topology names them."""
     hopeless: "tuple[tuple[GangPart, NodeShortage], ...]" = ()
     """Other groups that could start by themselves but never have room, each with its own shortage."""
+    disks: tuple[str, ...] = ()
+    """Sentences on where the disks are that limit the nodes of the rows, as a selector would."""
 
     @property
     def never(self) -> bool:

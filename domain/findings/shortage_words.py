@@ -45,6 +45,8 @@ def describe_shortage(shortage: NodeShortage) -> Phrase:
 
 def shortage_details(shortage: NodeShortage) -> Iterator[Phrase]:
     """Yield the facts behind `describe_shortage`: the groups, their nodes, and the jobs that use these."""
+    for place in shortage.disks:
+        yield (place,)
     if shortage.choice is not None:
         yield (_describe_choice(shortage.choice),)
         if shortage.choice.needed == 1:

@@ -20,6 +20,9 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.disk_affinity import (
+    shape_with_disks,
+)
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,
@@ -116,7 +119,7 @@ def futile_scale_up_message(state: State, entity: Entity, now: int) -> str:
     has_limits = obstacle is None and any(each.limits for each in read_node_pools(state) or ())
     if has_limits and not any(entity.name in each.entities for each in active_reservations(state, now)):
         spare = len(pods) - max(state.count_missing_pods(group), 1)
-        obstacle = lasting_limit(state, (pod.spec.shape for pod in pods), spare)
+        obstacle = lasting_limit(state, (shape_with_disks(state, pod) for pod in pods), spare)
     if obstacle is None:
         return ""
     who = karpenter.KARPENTER if read_node_pools(state) else "A node autoscaler, if there is one,"

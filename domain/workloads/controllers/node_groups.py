@@ -20,6 +20,11 @@ from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.taints import format_taint, is_taint_tolerated
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
+from ganger.domain.volumes.topology import ZONE
+from ganger.domain.workloads.controllers.disk_affinity import (
+    shape_without_disks,
+)
+from ganger.domain.workloads.controllers.node_pools import allows_zone
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status
 from ganger.domain.workloads.reporters.cluster_autoscaler import (
@@ -28,6 +33,7 @@ from ganger.domain.workloads.reporters.cluster_autoscaler import (
     SKIP_REASONS,
     UNHEALTHY,
     UNTOLERATED_TAINT,
+    VOLUMES_OUT_OF_REACH,
     WRONG_LABELS,
     Distance,
     ScaleUpObstacle,
@@ -48,11 +54,12 @@ _PASSING_TAINT: Final = re.compile(
 
 
 class _Mismatch(NamedTuple):
-    """What keeps a Pod from an empty node: taints, labels, and the resources that are too small."""
+    """What keeps a Pod from an empty node: taints, labels, resources that are too small, and its disks."""
 
     taints: str
     has_wrong_labels: bool
     short: tuple[tuple[str, int], ...]
+    misses_disks: bool = False
 
     @property
     def lacks_device(self) -> bool:
@@ -69,6 +76,8 @@ class _Mismatch(NamedTuple):
             return frozenset([UNTOLERATED_TAINT])
         if self.has_wrong_labels:
             return frozenset([WRONG_LABELS])
+        if self.misses_disks and not self.short:
+            return frozenset([VOLUMES_OUT_OF_REACH])
         return frozenset(size_obstacle(name) for name, _ in self.short)
 
 
@@ -91,7 +100,7 @@ class NodeGroups:
 
     @cached_property
     def candidates(self) -> list[NodeGroup]:
-        """The groups that may suit the Pods. A group without ready nodes always may."""
+        """The groups that may suit the Pods. Without ready nodes, only a group's name can rule it out."""
         return [each for each in self.all if self._may_suit(each)]
 
     def is_known_to_suit(self, group: NodeGroup) -> bool:
@@ -161,11 +170,26 @@ class NodeGroups:
         return by_group
 
     def _may_suit(self, group: NodeGroup) -> bool:
-        if not group.ready or self.is_known_to_suit(group):
+        if self.is_known_to_suit(group):
+            return True
+        if self._is_named_after_other_zone(group):
+            return False
+        if not group.ready:
             return True
         is_unmatched = group.name not in self._mismatches_by_group
         has_unmatched_nodes = _SUITS in self._mismatches_by_group.get("", ())
         return is_unmatched and has_unmatched_nodes and group.ready <= len(self.suitable_nodes)
+
+    def _is_named_after_other_zone(self, group: NodeGroup) -> bool:
+        """Whether the group's name has a zone of the cluster's nodes, and no zone that the Pods allow."""
+        named = [zone for zone in self._zones if re.search(rf"\b{re.escape(zone)}\b", group.name)]
+        return bool(named) and not any(allows_zone(self._shape, zone) for zone in named)
+
+    @cached_property
+    def _zones(self) -> list[str]:
+        """The zones of the nodes, except a name such as `1`, which a group's name can have by chance."""
+        zones = {self._table.facts(name).labels.get(ZONE, "") for name in self._table.names()}
+        return sorted(zone for zone in zones if "-" in zone)
 
     def _tested_mismatches(self) -> list[_Mismatch]:
         """Return the mismatches of the nodes, except those of groups that the status shows as skipped."""
@@ -196,6 +220,8 @@ class NodeGroups:
     def _mismatch_obstacle(self, mismatch: _Mismatch) -> ScaleUpObstacle:
         if mismatch.lacks_device:
             return size_obstacle(first_few(name for name, amount in mismatch.short if not amount))
+        if mismatch.misses_disks:  # no change of the Pods makes this group suit
+            return VOLUMES_OUT_OF_REACH
         parts = [taint_obstacle(mismatch.taints)] if mismatch.taints else []
         if mismatch.has_wrong_labels:
             parts.append(self._selector_obstacle(self._nodes[mismatch]))
@@ -209,7 +235,7 @@ class NodeGroups:
 
     def _selector_obstacle(self, nodes: Sequence[NodeFacts]) -> ScaleUpObstacle:
         """Suggest the label that `nodes` have in place of the selected label."""
-        if (difference := find_unmet_node_labels(self._shape, nodes)) is None:
+        if (difference := find_unmet_node_labels(shape_without_disks(self._shape), nodes)) is None:
             return WRONG_LABELS
         wanted = difference.lacked[0]
         values = sorted({each.labels[wanted.key] for each in nodes if wanted.key in each.labels})
@@ -308,10 +334,12 @@ def _find_mismatch(node: NodeFacts, shape: PodShape) -> _Mismatch:
         if each.effect != "PreferNoSchedule" and not _PASSING_TAINT.search(each.key)
     )
     sizes = ((name, int(node.allocatable.get(name, 0)), int(amount)) for name, amount in shape.requests)
+    has_wrong_labels = find_unmet_node_labels(shape_without_disks(shape), [node]) is not None
     return _Mismatch(
         first_few(format_taint(each) for each in lasting if not is_taint_tolerated(each, shape.tolerations)),
-        find_unmet_node_labels(shape, [node]) is not None,
+        has_wrong_labels,
         tuple((name, size) for name, size, request in sizes if size < request),
+        not has_wrong_labels and find_unmet_node_labels(shape, [node]) is not None,
     )
 
 

@@ -11,14 +11,25 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selects_labels
+from ganger.domain.kube.node_selectors import (
+    Requirement,
+    equals_requirement,
+    parse_term,
+    selector_text,
+    selects_labels,
+)
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import round_up_to_quota_unit
 from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.taints import Taint, format_taint, is_taint_tolerated, parse_taint
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.state import State
-from ganger.domain.volumes.topology import TOPOLOGY_ALIASES
+from ganger.domain.volumes.topology import TOPOLOGY_ALIASES, ZONE
+from ganger.domain.workloads.controllers.disk_affinity import (
+    DiskRequirement,
+    disk_requirements,
+    shape_without_disks,
+)
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
@@ -30,6 +41,8 @@ ANY_NUMBER: Final = 10**9
 POOL_LABEL: Final = "karpenter.sh/nodepool"
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _HOSTNAME: Final = "kubernetes.io/hostname"
+_NODE_LABEL_OF_DRIVER: Final = re.compile(r"(?:node|host)-?(?:name|id)?$")
+"""A driver of local disks can have its own label for the node's name."""
 _LABEL_ALIASES: Final = {
     "beta.kubernetes.io/arch": "kubernetes.io/arch",
     "beta.kubernetes.io/instance-type": _INSTANCE_TYPE,
@@ -70,7 +83,7 @@ class NodePool(NamedTuple):
         ):
             why = f"the Pods do not tolerate the taint {taints} of {pool}"
             yield ScaleUpObstacle(why, f"tolerate {taints}, if {pool} is meant for this job", Distance.TAINT)
-        if not may_select_new_node(shape, self.requirements):
+        if not may_select_new_node(shape_without_disks(shape), self.requirements):
             own = (
                 f"{key}={value}"
                 for key, value in shape.node_selector
@@ -79,6 +92,10 @@ class NodePool(NamedTuple):
             wish = first_few(own) or "the labels of its node affinity"
             cure = f"change the job's choice of nodes, or let {pool} give its nodes {wish}"
             yield ScaleUpObstacle(f"no node of {pool} would have {wish}", cure, Distance.SELECTOR)
+        elif not may_select_new_node(shape, self.requirements):
+            place = first_few(selector_text((each,)) for each in disk_requirements(shape))
+            why = f"no node of {pool} would have {place}, which the Pods' volumes need"
+            yield ScaleUpObstacle(why, f"add a NodePool whose nodes have {place}", Distance.SELECTOR)
         elif self.name in too_small or (
             self.sizes and not any(_pods_per_node(one, shape) for one in self.sizes)
         ):
@@ -274,16 +291,19 @@ def may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None
 
     Pass None for the pool's requirements if they are unknown.
     """
-    return any(all(_may_meet(each, of_pool) for each in term) for term in _label_terms(shape))
+    return any(_may_meet_all(term, of_pool) for term in _label_terms(shape))
 
 
-def may_select_new_node_in(
-    zones: Iterable[Requirement], shape: PodShape, of_pool: Collection[Requirement]
-) -> bool:
-    """Whether a new node could meet `zones`, in a zone that the Pod and the NodePool allow too."""
-    required = list(map(resolve_label_alias, zones))
-    choices = ((*required, *of_pool, *map(resolve_label_alias, term)) for term in _label_terms(shape))
-    return any(all(_may_meet(each, choice) for each in required) for choice in choices)
+def _may_meet_all(term: Sequence[Requirement], of_pool: Collection[Requirement] | None) -> bool:
+    """Whether a new node could meet each requirement, and all together: it cannot be in two zones."""
+    together = (*map(resolve_label_alias, term), *(of_pool or ()))
+    return all(_may_meet(each, of_pool) and _may_meet(each, together) for each in term)
+
+
+def allows_zone(shape: PodShape, zone: str) -> bool:
+    terms = (map(resolve_label_alias, term) for term in _label_terms(shape))
+    about_zones = (tuple(each for each in term if each.key == ZONE) for term in terms)
+    return any(selects_labels(term, {ZONE: zone}) for term in about_zones)
 
 
 def _label_terms(shape: PodShape) -> list[tuple[Requirement, ...]]:
@@ -298,8 +318,9 @@ def resolve_label_alias(required: Requirement) -> Requirement:
 
 
 def _may_meet(required: Requirement, of_pool: Collection[Requirement] | None) -> bool:
+    is_local_disk = isinstance(required, DiskRequirement) and _NODE_LABEL_OF_DRIVER.search(required.key)
     required = resolve_label_alias(required)
-    if required.key == _HOSTNAME:
+    if required.key == _HOSTNAME or is_local_disk:
         return required.operator != "In"
     same = (required, *(each for each in of_pool or () if each.key == required.key))
     if of_pool is not None and len(same) == 1 and not _CLOUD_LABELS.match(required.key):

@@ -6,22 +6,22 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import chain, product
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.node_selectors import Requirement, equals_requirement
+from ganger.domain.kube.node_selectors import equals_requirement
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.volumes.topology import zone_requirements
+from ganger.domain.workloads.controllers.disk_affinity import (
+    shape_with_disks,
+)
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import (
     NodePool,
     may_select_new_node,
-    may_select_new_node_in,
     pools_after_scale_down,
     read_node_pools,
     resolve_label_alias,
@@ -140,32 +140,6 @@ def predict_autoscaler_help(
     return AutoscalerOutlook(may_come, has_pools=True)
 
 
-def may_add_node_beside_disks(state: State, pod: Pod) -> bool:
-    """Whether the Pod's volumes only tie it to a zone, in which an autoscaler may add a node."""
-    if not (autoscaler := autoscaler_of(state)) or not (places := _zones_of_disks(state, pod)):
-        return False
-    shape = pod.spec.shape
-    pools = read_node_pools(state) if autoscaler == KARPENTER and is_kind_read(state, NODE_POOL) else None
-    of_pools = [()] if pools is None else [each.requirements for each in _suitable(pools, shape)]
-    choices = filter(None, (list(chain(*terms)) for terms in product(*places)))
-    return any(may_select_new_node_in(zones, shape, each) for zones in choices for each in of_pools)
-
-
-def _zones_of_disks(state: State, pod: Pod) -> list[tuple[tuple[Requirement, ...], ...]]:
-    """Return each volume's alternative terms about zones; empty if a claim may have another fault."""
-    places = []
-    for key in pod.spec.volumes.claim_keys(pod.key) if pod.spec.volumes else ():
-        claim = state.volumes.claims.get(key)
-        if claim is None or not claim.is_bound or claim.deleting or claim.is_read_write_once_pod:
-            return []
-        if (volume := state.volumes.volume_of(claim)) is None or claim.phase == "Lost":
-            return []
-        terms = [()] if volume.affinity is None else [each.labels for each in volume.affinity]
-        zonal = (term for term in terms if all(each.key.endswith(_ZONE_SUFFIXES) for each in term))
-        places.append(tuple((*term, *zone_requirements(volume)) for term in zonal))
-    return list(dict.fromkeys(places))
-
-
 def lasting_limit(state: State, shapes: Iterable[PodShape], spare: int) -> ScaleUpObstacle | None:
     """Return the limit that leaves too few nodes for these Pods, whether or not idle nodes are removed.
 
@@ -244,7 +218,7 @@ def need_hidden_from_autoscaler(state: State, pods: Sequence[Pod]) -> ScaleUpObs
 
 def _hidden_topology(state: State, pods: Sequence[Pod], key: str) -> ScaleUpObstacle | None:
     """Return an obstacle unless the Pods, the NodePools or the setting keep new nodes in one `key`."""
-    shapes = dict.fromkeys(pod.spec.shape for pod in pods)
+    shapes = dict.fromkeys(shape_with_disks(state, pod) for pod in pods)
     if all(_asks_for_one_domain(shape, key) for shape in shapes):
         return None
     pools = (pool for shape in shapes for pool in _suitable(read_node_pools(state) or (), shape))

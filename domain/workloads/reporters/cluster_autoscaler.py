@@ -93,6 +93,9 @@ WRONG_LABELS: Final = ScaleUpObstacle(
     "correct the node selector, or else add a node group with these labels",
     Distance.SELECTOR,
 )
+VOLUMES_OUT_OF_REACH: Final = ScaleUpObstacle(
+    "a new node could not have the volumes", "add a node group in the zone of the volumes", Distance.SELECTOR
+)
 _OBSTACLES: Final = {
     "max node group size reached": AT_MAXIMUM,
     "max cluster|max total nodes|exceeded quota: ": ScaleUpObstacle(
@@ -101,11 +104,7 @@ _OBSTACLES: Final = {
     "in backoff after failed scale-up": IN_BACKOFF,
     "not ready for scale-up": UNHEALTHY,
     "taint": UNTOLERATED_TAINT,
-    "[Vv]olume": ScaleUpObstacle(
-        "a new node could not have the volumes",
-        "add a node group in the zone of the volumes",
-        Distance.SELECTOR,
-    ),
+    "[Vv]olume": VOLUMES_OUT_OF_REACH,
     "node affinity/selector|node selector": WRONG_LABELS,
 }
 

@@ -10,6 +10,7 @@ from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.quota_shortage import QuotaShortage
 from ganger.domain.findings.shortage import Horizon, NodeShortage
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.answer.shown_stops import was_interrupted
 from ganger.why.answer.turn import WAITS_ITS_TURN, with_turn
@@ -72,8 +73,9 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
         lasting = lasting.with_shortage(_lasting_shortage(case, findings, prospect.remains.shortage))
     elif lasting.code == Code.QUEUE_TOPOLOGY and lasting.shortage is not None:
         lasting = _with_lasting_domain(case, findings, lasting)
-    elif counterpart is None:
-        lasting = replace(lasting, clauses=(("even after running jobs end:",), *lasting.clauses))
+    elif counterpart is None or _has_other_facts_later(counterpart, prospect.remains):
+        clauses = (("even after running jobs end:",), *prospect.remains.clauses)
+        lasting = replace(lasting, clauses=clauses, objects=prospect.remains.objects)
 
     def passes(finding: Finding) -> bool:
         is_other_cause = finding.code in prospect.lasting_codes and finding.code != lasting.code
@@ -81,6 +83,15 @@ def lasting_cause_first(case: Case, findings: Sequence[Finding], prospect: Prosp
 
     others = (replace(each, is_detail=passes(each)) for each in findings if each is not counterpart)
     return [replace(lasting, status=Effect.BLOCKS, repeats=()), *others]
+
+
+def _has_other_facts_later(today: Finding, later: Finding) -> bool:
+    """Whether today's words about volumes or devices are about Pods that will end."""
+    is_of_claims = any(
+        each.kind in (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name) for each in later.objects
+    )
+    is_of_claims = is_of_claims or later.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_RESOURCE_CLAIMS)
+    return is_of_claims and later.is_contention and not all(each in today.clauses for each in later.clauses)
 
 
 def _is_detailed(case: Case) -> bool:

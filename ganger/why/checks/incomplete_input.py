@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.findings.codes import CONTENTION_CODES, Code
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.remedy_kinds import Fix
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
@@ -109,7 +109,7 @@ def _has_only_part_of_job(case: Case, findings: Sequence[Finding]) -> bool:
 def _doubt_if_refutable(finding: Finding, unreadable: Sequence[str]) -> Finding:
     is_scheduling = finding.stage is Stage.SCHEDULING
     refuting = set(_REFUTING_KINDS.get(finding.code, ()))
-    if is_scheduling and finding.code in CONTENTION_CODES and finding.needs_change:
+    if finding.lacks_nodes:
         refuting.add(NODE.name)
     kinds = [kind for kind in unreadable if kind in refuting]
     if not kinds:

@@ -49,7 +49,9 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     remarks: tuple[Phrase, ...] = ()
     """Why the Pods must fit as they do, if no field of their group shows it."""
     has_other_rules: bool = False
-    """Whether a rule other than requests, selectors, taints and cordons has refused a node."""
+    """Whether a rule other than requests, selectors, taints, cordons and disks' places has refused a node."""
+    has_unusable_claim: bool = False
+    """Whether a claim has stopped the Pod before any node was tried."""
 
     @property
     def phrase(self) -> Phrase:

@@ -23,6 +23,7 @@ from ganger.why.explaining.misfits.nearly_suitable import (
     first_waiting_pod,
     suitability_for_pod,
 )
+from ganger.why.explaining.misfits.volumes import reasons_about_place_of_disks
 from ganger.why.explaining.misfits.why_none_fits import (
     WhyNoneFits,
     explain_why_none_fits,
@@ -198,13 +199,17 @@ def _build_root_cause(
         domain=domain,
         topology_key=None if pinned is None else pinned.topology_key,
         remarks=tuple(remarks),
-        has_other_rules=_has_other_rules(shapes, () if pinned is None else pinned.placements),
+        has_other_rules=_has_other_rules(state, shapes, () if pinned is None else pinned.placements),
+        has_unusable_claim=misfit.kind in _CLAIM_CAUSES and not shapes[0].nodes,
     )
 
 
-def _has_other_rules(shapes: Sequence[ShapeFinding], domains: Sequence[PlacementFinding] = ()) -> bool:
-    filters = {reason.filter for shape in shapes for reason in shape.nodes}
-    reasons = {domain.reason for domain in domains if not domain.resource}
+def _has_other_rules(
+    state: State, shapes: Sequence[ShapeFinding], domains: Sequence[PlacementFinding] = ()
+) -> bool:
+    of_disks = {reason for shape in shapes for reason in reasons_about_place_of_disks(state, shape)}
+    filters = {each.filter for shape in shapes for each in shape.nodes if each.reason not in of_disks}
+    reasons = {domain.reason for domain in domains if not domain.resource} - of_disks
     filters -= {NodeResourcesFit.name, *(plugin.name for plugin in NODE_FILTERS)}
     reasons -= {plugin.reason for plugin in NODE_FILTERS}
     return bool(filters or reasons)
@@ -308,7 +313,8 @@ def cause_of_unfit_pod(state: State, shape: ShapeFinding, now: int) -> RootCause
         objects=misfit.objects,
         absent=misfit.absent,
         pods=names_without_namespace(shape.pods),
-        has_other_rules=_has_other_rules([shape]),
+        has_other_rules=_has_other_rules(state, [shape]),
+        has_unusable_claim=misfit.kind in _CLAIM_CAUSES and not shape.nodes,
         resource=misfit.resource,
     )
 

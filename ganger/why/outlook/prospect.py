@@ -1,6 +1,6 @@
 """Determines whether waiting helps a job. Every command and the metrics ask here, and no check decides it.
 
-A job that lacks nodes or quota is checked again on a copy of the cluster, on which the running jobs have
+A job that is refused or lacks quota is checked again on a copy of the cluster, on which the running jobs have
 ended. Services and stalled jobs stay. A job that uses nodes or quota, but has not started, ends there only
 if it passes the same test. No step depends on a deadline or on the level of detail.
 """
@@ -15,6 +15,7 @@ from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.quota_shortage import QuotaShortage
+from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.why.case.case import Case
@@ -100,7 +101,7 @@ def _find_prospect(case: Case, findings: Sequence[Finding]) -> Prospect:
         return Prospect(Outlook.WAITING)
     if not main.needs_change:
         return Prospect(Outlook.UNKNOWN)
-    if not main.is_contention:
+    if not main.needs_test_of_waiting:
         return _prospect_of_lasting_cause(main, findings)
     found = _test_on_copies(case, findings, main)
     if found.outlook is Outlook.STUCK and not is_certain(main, findings):
@@ -197,10 +198,18 @@ def prospect_on(later: Case, before: Sequence[Finding]) -> Prospect:
         cause = cause.with_shortage(cause.shortage.as_lasting())
     codes = frozenset(each.code for each in left if each.needs_change)
     found = _prospect_of_lasting_cause(cause, left)._replace(is_tested=True, lasting_codes=codes)
-    needs_proof = found.outlook is Outlook.STUCK and cause.is_contention and cause.stage is Stage.SCHEDULING
+    needs_proof = found.outlook is Outlook.STUCK and _may_depend_on_order(cause)
     if cause.code == Code.SCHEDULING_NO_SCALE_UP and _gang_exceeds_empty_nodes(later):
         return found
     return found._replace(outlook=Outlook.UNKNOWN) if needs_proof and not _has_no_placement(later) else found
+
+
+def _may_depend_on_order(cause: Finding) -> bool:
+    """Whether a search may find a placement that the attempt has missed. The search knows no volumes."""
+    is_of_disks = isinstance(cause.shortage, NodeShortage) and bool(cause.shortage.disks)
+    if is_of_disks or cause.code == Code.SCHEDULING_VOLUMES:
+        return False
+    return cause.is_contention and cause.stage is Stage.SCHEDULING
 
 
 def _gang_exceeds_empty_nodes(case: Case) -> bool:
@@ -215,6 +224,7 @@ def _gang_exceeds_empty_nodes(case: Case) -> bool:
 def _has_no_placement(later: Case) -> bool:
     """Whether a failed attempt is a proof. The scheduler never moves a Pod, so it can miss a placement."""
     from ganger.why.case.planned_pods import plan_job_with_all_pods
+    from ganger.why.explaining.misfits.devices import are_devices_too_few
     from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 
     plan = plan_job_with_all_pods(later)
@@ -222,6 +232,9 @@ def _has_no_placement(later: Case) -> bool:
         return True
     shape, *others = {pod.spec.shape for pod in plan.pods}
     if not (others or shape.peer):  # then the order of the Pods makes no difference
+        return True
+    needs_all_pods = later.job.needed == len(plan.pods) + len(later.job.bound)
+    if needs_all_pods and are_devices_too_few(plan.trial.state, plan.entity, later.now):
         return True
     return check_feasibility(plan.trial.state, plan.entity, later.now).proof == INFEASIBLE
 

@@ -15,3 +15,22 @@ def objects_of(name: str, *without: str) -> list[dict[str, Any]]:
     """Return a saved cluster without the objects of some kinds, or the Events of some reasons."""
     objects = deepcopy(CASES[name]["items"])
     return [each for each in objects if each["kind"] not in without and each.get("reason") not in without]
+
+
+def with_refusal(objects, reasons):
+    for each in objects:
+        if each.get("reason") == "NotTriggerScaleUp":
+            each["message"] = f"pod didn't trigger scale-up: {reasons}"
+    return objects
+
+
+def status(*groups):
+    metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system", "uid": "status"}
+    text = json.dumps({"nodeGroups": groups})
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"status": text}}
+
+
+def group(name, ready, target, maximum, scale_up="NoActivity"):
+    counts = {"registered": {"total": ready, "ready": ready}}
+    health = {"nodeCounts": counts, "cloudProviderTarget": target, "minSize": 0, "maxSize": maximum}
+    return {"name": name, "health": health, "scaleUp": {"status": scale_up}}

@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import render_finding
 from ganger.why.checks.runner import findings_of
 from support.commands.cli_world import Ganger
-from support.objects.node_groups import CASES, objects_of
+from support.objects.node_groups import CASES, group, objects_of, status, with_refusal
 from support.questions.asking import case_of
 
 FULL = "max node group size reached"
@@ -25,25 +25,6 @@ def why(tmp_path, capsys, monkeypatch):
         return re.sub(r"\n {15,}", " ", out)
 
     return run
-
-
-def with_refusal(objects, reasons):
-    for each in objects:
-        if each.get("reason") == "NotTriggerScaleUp":
-            each["message"] = f"pod didn't trigger scale-up: {reasons}"
-    return objects
-
-
-def status(*groups):
-    metadata = {"name": "cluster-autoscaler-status", "namespace": "kube-system", "uid": "status"}
-    text = json.dumps({"nodeGroups": groups})
-    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"status": text}}
-
-
-def group(name, ready, target, maximum, scale_up="NoActivity"):
-    counts = {"registered": {"total": ready, "ready": ready}}
-    health = {"nodeCounts": counts, "cloudProviderTarget": target, "minSize": 0, "maxSize": maximum}
-    return {"name": name, "health": health, "scaleUp": {"status": scale_up}}
 
 
 def assert_expected_answer(name, answer):

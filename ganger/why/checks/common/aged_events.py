@@ -9,6 +9,9 @@ from typing import Final
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
+from ganger.domain.workloads.controllers.disk_affinity import (
+    shape_with_disks,
+)
 from ganger.domain.workloads.controllers.node_groups import (
     NodeGroups,
     group_obstacle,
@@ -118,7 +121,9 @@ def _scale_ups_by_shape(case: Case) -> dict[PodShape, dict[int, int]]:
     for pod in case.job.pods:
         for answer in map(parse_scale_up_event, case.kube_events_about(pod.uid)):
             if answer and answer.coming:
-                by_shape.setdefault(pod.spec.shape, {})[answer.said.last] = answer.node_count
+                by_shape.setdefault(shape_with_disks(case.state, pod), {})[answer.said.last] = (
+                    answer.node_count
+                )
     return by_shape
 
 

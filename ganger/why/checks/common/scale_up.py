@@ -8,6 +8,9 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.disk_affinity import (
+    shape_with_disks,
+)
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
@@ -47,7 +50,7 @@ def autoscaler_replies_to_pods(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
         if answer.autoscaler == cluster_autoscaler.CLUSTER_AUTOSCALER:
             from ganger.why.checks.common.aged_events import current_answer
 
-            key = (pod.spec.shape, answer)
+            key = (shape_with_disks(case.state, pod), answer)
             if key not in current_answers:
                 current_answers[key] = current_answer(case, *key)
             if (current := current_answers[key]) is None:
@@ -75,7 +78,7 @@ def _may_be_lifted(case: Case, pod: Pod, forked_at: int) -> bool:
     pools = (
         each
         for each in read_node_pools(case.state) or ()
-        if each.limits and not any(each.obstacles(pod.spec.shape))
+        if each.limits and not any(each.obstacles(shape_with_disks(case.state, pod)))
     )
     return any(each.revision > forked_at for each in stored) or any(
         each.has_nodes_to_replace(pod.spec.shape) for each in pools

@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.codes import CONTENTION_CODES, Code
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.domain.kube.readable_amounts import gpus_first_key, round_up_to_quota_unit
@@ -253,7 +253,7 @@ def _needs_nodes_to_be_enqueued(case: Case) -> bool:
 
 def _is_about_size_of_cluster(case: Case, finding: Finding) -> bool:
     if finding.code != Code.QUEUE_OVER_LIMIT:
-        return finding.needs_change and finding.stage is Stage.SCHEDULING and finding.code in CONTENTION_CODES
+        return finding.lacks_nodes
     found = VolcanoQueueCheck().read_queues_and_gang(case)
     return found is not None and not exceeded_capabilities(*found)
 

@@ -2,21 +2,25 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import find_scheduler_refusal
 from ganger.advising.unread_kinds import unread_kinds_hint
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Fix, Quoted, Refusal, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Private, Ref
+from ganger.domain.findings.shortage import NodeShortage
 from ganger.domain.kube.ages import format_duration
-from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.disk_affinity import (
+    disk_requirements,
+    shape_with_disks,
+)
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
@@ -24,7 +28,6 @@ from ganger.domain.workloads.controllers.scale_up import (
     SINGLE_ZONE_REMEDY,
     autoscaler_of,
     count_pods_without_room,
-    may_add_node_beside_disks,
     nearest_obstacle,
     need_hidden_from_autoscaler,
     predict_autoscaler_help,
@@ -122,7 +125,7 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
     if not finding.needs_change:
         return False
     if finding.code == Code.SCHEDULING_VOLUMES:
-        return _lacks_only_room_beside_disks(case, finding)
+        return finding.lacks_nodes and _lacks_nodes_for_disks(case, finding)
     if case.state.node_records:
         return is_lack_of_nodes(finding)
     # Without any node, no filter refuses a Pod, so the lack has another code.
@@ -131,58 +134,89 @@ def _may_end_with_new_nodes(case: Case, finding: Finding) -> bool:
     return finding.code in (*_LACKS, Code.SCHEDULING_PLUGIN, Code.SCHEDULING_ROOM)
 
 
-def _lacks_only_room_beside_disks(case: Case, finding: Finding) -> bool:
-    """Whether a node in the disks' zone is the cure. A cause that names a node or a Pod has another."""
+def _lacks_nodes_for_disks(case: Case, finding: Finding) -> bool:
+    """Whether a count shows too few nodes where the disks are, and a new node could attach them."""
     from ganger.why.checks.scheduling.shared_disks import may_share_one_node_disk
 
-    kinds = {each.kind for each in finding.objects}
-    users = [pod for pod in case.job.pending if pod.spec.volumes]
-    if not users or kinds != {PERSISTENT_VOLUME.name, PERSISTENT_VOLUME_CLAIM.name}:
-        return False
-    may_get_nodes = all(may_add_node_beside_disks(case.state, pod) for pod in users)
-    return may_get_nodes and not may_share_one_node_disk(case, users)
+    pods = _pods_without_nodes(case, [finding])
+    return any(map(disk_requirements, _count_lacking(case, pods))) and not may_share_one_node_disk(case, pods)
+
+
+class _LackOfNodes(NamedTuple):
+    """The `causes` that new nodes may end, the `pods` that need these nodes, and all other findings."""
+
+    causes: list[Finding]
+    pods: list[Pod]
+    others: list[Finding]
+
+    @property
+    def is_only_obstacle(self) -> bool:
+        return not any(each.needs_change and each.stage is Stage.SCHEDULING for each in self.others)
+
+    @property
+    def absent_resources(self) -> list[str | None]:
+        return [each.resource for each in self.causes if each.code == Code.SCHEDULING_RESOURCE_ABSENT]
+
+    @property
+    def on_present_nodes(self) -> list[Finding]:
+        """The causes to show beside an autoscaler's answer. A count of today's nodes proves no `never`."""
+        shown = (each for each in self.causes if each.code != Code.SCHEDULING_RESOURCE_ABSENT)
+        return [replace(each, never=False) for each in shown]
 
 
 def with_autoscaler_in_mind(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Return the findings with the autoscaler's answer, or with a prediction, before any lack of nodes."""
     if case.state.observed is None:
         return findings
-    lacks = [each for each in findings if _may_end_with_new_nodes(case, each)]
-    if not lacks:
+    causes = [each for each in findings if _may_end_with_new_nodes(case, each)]
+    if not causes:
         return findings
-    if not (who := autoscaler_of((case.original or case).state)):
-        return [_with_zone_cures(case, each) if each is lacks[0] else each for each in findings]
-    pods, answer = (
-        _pods_without_nodes(case, lacks),
-        next((each for each in findings if each.code in _ANSWERS), None),
-    )
-    if answer is None and autoscaler_replies_to_pods(case):
-        return findings  # its Pods are meant for nodes that no autoscaler manages
-    if answer is None or answer.code == Code.SCHEDULING_NODE_COMING:
-        answer = _prediction(case, who, pods, lacks, answer)
-    if answer is not None and answer.code == Code.SCHEDULING_NO_SCALE_UP:
-        # The disk stays the cause, since the refusal may be about a group in another zone.
-        lacks = [each for each in lacks if each.code != Code.SCHEDULING_VOLUMES]
-    if answer is None or not lacks:
+    if not (autoscaler := autoscaler_of((case.original or case).state)):
+        return [_with_zone_cures(case, each) if each is causes[0] else each for each in findings]
+    others = [each for each in findings if each not in causes and each.code not in _ANSWERS]
+    lack = _LackOfNodes(causes, _pods_without_nodes(case, causes), others)
+    answer = _reported_or_predicted_answer(case, autoscaler, lack, findings)
+    if answer is None:
         return findings
-    others = [each for each in findings if each not in lacks and each.code not in _ANSWERS]
-    absent = {each.resource for each in lacks if each.code == Code.SCHEDULING_RESOURCE_ABSENT}
-    lacks = [replace(each, never=False) for each in lacks if each.code != Code.SCHEDULING_RESOURCE_ABSENT]
-    is_cure = not any(each.needs_change and each.stage is Stage.SCHEDULING for each in others)
     if answer.code == Code.SCHEDULING_NODE_COMING:
-        is_unanswered = answer.status is Effect.UNKNOWN and answer.is_unmodelled
-        if is_unanswered and not is_cure:  # its Pods may not have asked for nodes yet
-            return [*others, replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
-        if is_unanswered and who == CLUSTER_AUTOSCALER and _awaits_first_answer(case, pods, lacks):
-            return [*others, _first_answer_finding()]
-        return [*others, *(lacks if is_unanswered else ()), answer]
-    cures = tuple(replace(each, is_exact_repair=is_cure) for each in answer.remedies)
-    resource = next(filter(None, (*absent, *(each.resource for each in lacks))), None)
-    return [
-        *others,
-        replace(answer, remedies=cures, resource=resource),
-        *(lacks if case.state.node_records and not absent and answer.is_blocking else ()),
-    ]
+        return [*others, *_findings_if_nodes_may_come(case, autoscaler, lack, answer)]
+    return [*others, *_findings_if_no_node_comes(case, lack, answer)]
+
+
+def _reported_or_predicted_answer(
+    case: Case, autoscaler: str, lack: _LackOfNodes, findings: Sequence[Finding]
+) -> Finding | None:
+    """Return None if the autoscaler has no bearing on the job."""
+    reported = next((each for each in findings if each.code in _ANSWERS), None)
+    if reported is None and autoscaler_replies_to_pods(case):
+        return None  # its Pods are meant for nodes that no autoscaler manages
+    if reported is not None and reported.code == Code.SCHEDULING_NO_SCALE_UP:
+        return reported
+    return _prediction(case, autoscaler, lack.pods, lack.causes, reported)
+
+
+def _findings_if_nodes_may_come(
+    case: Case, autoscaler: str, lack: _LackOfNodes, answer: Finding
+) -> list[Finding]:
+    """Return the answer alone, or after the lack of nodes if the autoscaler should have answered by now."""
+    is_unanswered = answer.status is Effect.UNKNOWN and answer.is_unmodelled
+    if not is_unanswered:
+        return [answer]
+    if not lack.is_only_obstacle:  # its Pods may not have asked for nodes yet
+        return [replace(answer, clauses=answer.clauses[:1], remedies=(), is_unmodelled=False)]
+    if autoscaler == CLUSTER_AUTOSCALER and _awaits_first_answer(case, lack.pods, lack.causes):
+        return [_first_answer_finding()]
+    return [*lack.on_present_nodes, answer]
+
+
+def _findings_if_no_node_comes(case: Case, lack: _LackOfNodes, refusal: Finding) -> list[Finding]:
+    """Return the autoscaler's refusal, and then the lack on today's nodes if these could serve the job."""
+    cures = tuple(replace(each, is_exact_repair=lack.is_only_obstacle) for each in refusal.remedies)
+    resources = (*lack.absent_resources, *(each.resource for each in lack.causes))
+    refusal = replace(refusal, remedies=cures, resource=next(filter(None, resources), None))
+    if case.state.node_records and not lack.absent_resources and refusal.is_blocking:
+        return [refusal, *lack.on_present_nodes]
+    return [refusal]
 
 
 def _with_zone_cures(case: Case, lack: Finding) -> Finding:
@@ -230,7 +264,8 @@ def _pods_without_nodes(case: Case, lacks: Sequence[Finding]) -> list[Pod]:
 def _count_lacking(case: Case, pods: Sequence[Pod], *, is_later: bool = False) -> Counter[PodShape]:
     total = len(pods) + len(case.job.bound)
     spare = total - (needed_pod_count(case.job) or total)
-    return count_pods_without_room(case.state, (pod.spec.shape for pod in pods), spare, is_empty=is_later)
+    shapes = (shape_with_disks(case.state, pod) for pod in pods)
+    return count_pods_without_room(case.state, shapes, spare, is_empty=is_later)
 
 
 def _prediction(
@@ -248,13 +283,13 @@ def _prediction(
         if lacking
         else [
             {shape: 1}
-            for shape in dict.fromkeys(pod.spec.shape for pod in pods)
+            for shape in dict.fromkeys(shape_with_disks(case.state, pod) for pod in pods)
             if not _needs_neighbour(shape)
         ]
     )
     outlooks = (predict_autoscaler_help(case.state, who, each) for each in wishes)
     outlook = max(outlooks, key=lambda each: each.may_come, default=None)
-    if outlook is None or (codes == {Code.SCHEDULING_TAINTS} and not outlook.has_pools):
+    if outlook is None or (all(map(_is_due_to_taints, lacks)) and not outlook.has_pools):
         return coming  # without its pools, new nodes are taken to be like the old ones
     obstacle = outlook.obstacle or (_hidden_need(case, pods) if outlook.may_come else None)
     if obstacle is not None and coming is not None and outlook.may_come:
@@ -300,6 +335,14 @@ def _prediction(
         not_judged=() if outlook.has_pools else (who,),
         is_unmodelled=is_unanswered,
     )
+
+
+def _is_due_to_taints(lack: Finding) -> bool:
+    """Whether taints close the nodes. If only those beside a disk are closed, the code is that of volumes."""
+    if lack.code == Code.SCHEDULING_VOLUMES and isinstance(lack.shortage, NodeShortage):
+        row = lack.shortage.rows[0]
+        return not row.usable and any(nodes.verb == "has" for nodes in row.closed)
+    return lack.code == Code.SCHEDULING_TAINTS
 
 
 def _priority_obstacle(pods: Sequence[Pod]) -> ScaleUpObstacle | None:
@@ -356,16 +399,17 @@ def _obstacle_in(
     case: Case, pod: Pod, answer: ScaleUpAnswer, *, has_nodes_coming: bool
 ) -> ScaleUpObstacle | None:
     """Return the obstacle in a refusal that matters to the Pod; None if the refusal is not understood."""
+    shape = shape_with_disks(case.state, pod)
     if answer.said.reason == REFUSAL:
         from ganger.domain.workloads.controllers.node_groups import node_groups_for
 
-        groups = node_groups_for(case.state, pod.spec.shape)
+        groups = node_groups_for(case.state, shape)
         return groups.obstacle_in_refusal(answer.said.message, has_nodes_coming=has_nodes_coming)
     pools = read_node_pools(case.state) if answer.autoscaler == KARPENTER else None
     if not pools or answer.claim or answer.said.reason != "FailedScheduling" or not answer.obstacles:
         return min(answer.obstacles, key=lambda each: each.distance, default=None)
     lacking = _count_lacking(case, [each for each in case.job.pending if each.deletion is None])
-    return nearest_obstacle(pools, pod.spec.shape, lacking[pod.spec.shape] or 1, answer.obstacles)
+    return nearest_obstacle(pools, shape, lacking[shape] or 1, answer.obstacles)
 
 
 def _no_scale_up_finding(
@@ -378,6 +422,7 @@ def _no_scale_up_finding(
     commands = (obstacle.command,) if obstacle.command else ()
     found = Finding(
         code=Code.SCHEDULING_NO_SCALE_UP,
+        refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS,
         summary=(f"{describe_pod_count(case, count)} cannot get a new node",),
         clauses=(clause,),

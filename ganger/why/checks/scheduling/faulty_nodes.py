@@ -9,7 +9,7 @@ from ganger.domain.describing.avoided_nodes import describe_avoided_node, descri
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on_object
-from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Fix, Refusal, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import BINDING_REFUSED
@@ -108,6 +108,7 @@ def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | Devic
     which = by_count(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
     return Finding(
         code=Code.SCHEDULING_NODE_AVOIDED,
+        refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
         summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"it avoids {which}",),
         clauses=tuple(clauses),
@@ -160,6 +161,7 @@ def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
     is_cause, which = case.cached(is_blocked_by_avoided_nodes), "nodes that have refused Pods"
     return Finding(
         code=Code.SCHEDULING_NODE_AVOIDED,
+        refusal=Refusal.BY_NODES,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
         summary=_cannot_use_nodes_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
         clauses=(

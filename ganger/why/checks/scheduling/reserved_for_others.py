@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Refusal
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -64,6 +64,7 @@ class ReservedForOthersCheck(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS if is_cause and not ends else Effect.WAITS,
+            refusal=Refusal.BY_NODES,
             summary=_reserved_nodes_summary(case)
             if is_cause
             else ("some nodes are reserved for another gang",),

@@ -9,7 +9,7 @@ from ganger.advising.not_judged import UNREAD_PODS, unmodelled_factors_clause
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.describing.next_try import describe_min_count_shortfall
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Refusal
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import POD_GROUP
@@ -226,6 +226,7 @@ def _room_by_preemption_finding(victims: int, status: Effect, dry_run: DryRunCyc
     return Finding(
         code=Code.SCHEDULING_ROOM_BY_PREEMPTION,
         status=status if scheduler else Effect.CLEARED,
+        refusal=Refusal.BY_NODES,
         summary=("there is room only after a preemption",),
         clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{caveat}",),),
         agrees=_agreement_with_queue(dry_run),
@@ -240,4 +241,5 @@ def _cannot_tell_finding(why: str, names: tuple[str, ...] = ()) -> Finding:
 
 
 def _build_room_finding(status: Effect, summary: str, *clauses: Phrase) -> Finding:
-    return Finding(code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses)
+    finding = Finding(code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses)
+    return replace(finding, refusal=Refusal.BY_NODES) if finding.needs_change else finding

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Refusal
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import by_count
@@ -54,6 +54,7 @@ class BlockedByTerminatingPodsCheck(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
+            refusal=Refusal.BY_NODES,
             summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
             clauses=(describe_stuck_pods(state, blockers),),
             objects=tuple(Ref.parse(pod.subject) for pod in blockers[:3]),

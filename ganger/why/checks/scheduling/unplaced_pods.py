@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
-from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Refusal, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.findings.shortage import Horizon
@@ -30,7 +30,14 @@ _WHY_NONE_IS_FREE: Final = (
     Code.SCHEDULING_RESOURCE_ABSENT,
 )
 _COUNTED_CAUSES: Final = frozenset(
-    (CauseKind.RESOURCES, CauseKind.CORDONS, CauseKind.TAINTS, CauseKind.AFFINITY, CauseKind.TOPOLOGY)
+    (
+        CauseKind.RESOURCES,
+        CauseKind.CORDONS,
+        CauseKind.TAINTS,
+        CauseKind.AFFINITY,
+        CauseKind.TOPOLOGY,
+        CauseKind.VOLUMES,
+    )
 )
 
 
@@ -129,14 +136,22 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
     A count misleads beside a filter such as anti-affinity, unless even empty nodes are too few.
     """
     cause = analysis.cause
-    is_countable = cause is not None and cause.kind in _COUNTED_CAUSES and not cause.has_other_rules
+    refusal = _kind_of_refusal(analysis)
+    has_counted_cause = cause is not None and cause.kind in _COUNTED_CAUSES and not cause.has_other_rules
+    is_countable = has_counted_cause and refusal is Refusal.BY_NODES
     shortage = None
     if analysis.verdict is not VerdictKind.SCHEDULER_ERROR:
         shortage = find_shortage(
             case, (Horizon.IF_EMPTY, Horizon.NOW) if is_countable else (Horizon.IF_EMPTY,)
         )
-    clauses = cause.remarks if cause and shortage and is_countable else refusal_cause_clauses(analysis)
-    finding = replace(finding, clauses=(*clauses, *finding.clauses))
+    clauses = refusal_cause_clauses(analysis)
+    if cause is not None and shortage is not None:
+        repeats_disk = (
+            bool(shortage.disks) and cause.kind is CauseKind.VOLUMES and refusal is Refusal.BY_NODES
+        )
+        if is_countable or repeats_disk:
+            clauses = cause.remarks
+    finding = replace(finding, clauses=(*clauses, *finding.clauses), refusal=refusal)
     if cause is not None:
         finding = replace(
             finding,
@@ -148,6 +163,14 @@ def with_cause_of_refusal(case: Case, finding: Finding, analysis: Analysis) -> F
     if shortage is None:
         return finding
     return replace(finding.with_shortage(shortage), never=shortage.never and finding.needs_change)
+
+
+def _kind_of_refusal(analysis: Analysis) -> Refusal:
+    cause = analysis.cause
+    if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
+        return Refusal.OUTRIGHT
+    is_outright = cause is not None and (cause.kind is CauseKind.MEMBERS or cause.has_unusable_claim)
+    return Refusal.OUTRIGHT if is_outright else Refusal.BY_NODES
 
 
 def create_missing_objects_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:

@@ -16,10 +16,14 @@ from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.disk_affinity import (
+    disk_requirements,
+)
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import subgroup_name
+from ganger.why.explaining.misfits.volumes import counted_shape_of
 
 _MAX_CHOICES: Final = 64
 """A tree with more ways to start gets no arithmetic."""
@@ -32,6 +36,8 @@ class PodSet(NamedTuple):
     shape: PodShape
     number: int
     placed: tuple[Pod, ...] = ()
+    disk_user: Pod | None = None
+    """One of the Pods, if their disks are part of `shape`."""
 
 
 class Demand(NamedTuple):
@@ -120,16 +126,17 @@ def demand_of_pods(
     If the scheduler may leave Pods out, each kind of Pod counts as if those left out were of that kind.
     """
     spare = max(len(pods) - max(needed, 1), 0)
-    waiting = _by_counted_shape(pods, merges_kinds=spare > 0)
+    waiting = _by_counted_shape(case.state, pods, merges_kinds=spare > 0)
     placed: dict[Hashable, list[Pod]] = {}
-    for shape, equal in _by_counted_shape(running, merges_kinds=True).items():
+    for shape, equal in _by_counted_shape(case.state, running, merges_kinds=True).items():
         placed.setdefault(kind_of(shape).requests, []).extend(equal)
     pod_sets = []
     for shape, equal in waiting.items():
         number = max(len(equal) - spare, sum(pod.key in required for pod in equal))
         if number > 0:
             peers = tuple(placed.get(kind_of(shape).requests, ()))
-            pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers))
+            disk_user = equal[0] if disk_requirements(shape) else None
+            pod_sets.append(PodSet(_role_of(case, equal), shape, number, peers, disk_user))
     return Demand(pod_sets=tuple(pod_sets), running=tuple(running), has_spare_pods=spare > 0)
 
 
@@ -145,11 +152,11 @@ def smallest_shape(shapes: Sequence[PodShape]) -> PodShape:
     return replace(shapes[0], requests=tuple(request for request in least.items() if request[1]))
 
 
-def _by_counted_shape(pods: Iterable[Pod], *, merges_kinds: bool) -> dict[PodShape, list[Pod]]:
+def _by_counted_shape(state: State, pods: Iterable[Pod], *, merges_kinds: bool) -> dict[PodShape, list[Pod]]:
     """Group Pods by the fields that the arithmetic reads."""
     by_shape: dict[PodShape, list[Pod]] = {}
     for pod in pods:
-        by_shape.setdefault(pod.spec.shape, []).append(pod)
+        by_shape.setdefault(counted_shape_of(state, pod), []).append(pod)
     groups: dict[PodShape, dict[PodShape, list[Pod]]] = {}
     for shape, equal in by_shape.items():
         counted = PodShape(

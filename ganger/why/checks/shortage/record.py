@@ -28,6 +28,7 @@ from ganger.why.checks.shortage.demand import Demand, demand_of_pods, demands_of
 from ganger.why.checks.shortage.gaps import Gap, GapFinder
 from ganger.why.checks.shortage.holders import Occupants, find_holders, with_quota_holders_sorted
 from ganger.why.checks.shortage.rows import RowMaker
+from ganger.why.explaining.misfits.volumes import describe_place_of_disks
 
 _MAX_ROWS: Final = 3
 
@@ -137,8 +138,14 @@ def shortage_of_demands(
                 unusable_elsewhere=_unusable_nodes_elsewhere(gap, capacity, horizon) if occupants else (),
                 ruled_out=tuple(_ruled_out_domains(gap, demand, capacity, horizon)) if occupants else (),
                 hopeless=tuple(islice(_hopeless_groups(others), _MAX_ROWS)),
+                disks=_places_of_disks(case.state, gap),
             )
     return None
+
+
+def _places_of_disks(state: State, gap: Gap) -> tuple[str, ...]:
+    users = filter(None, (need.pod_sets[0].disk_user for need in gap.needs[:_MAX_ROWS]))
+    return tuple(dict.fromkeys(describe_place_of_disks(state, pod) for pod in users))
 
 
 def _groups_starting_together(demand: Demand) -> dict[GangPart, int]:

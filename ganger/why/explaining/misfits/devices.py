@@ -4,7 +4,7 @@ The log has only Kubernetes' text. So the attempt is repeated up to the refused 
 asked again. By then, the members before that Pod have their devices.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from itertools import compress, islice
 from typing import assert_never
 
@@ -21,8 +21,10 @@ from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.findings.phrase import RefList, phrase
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.events import ShapeFinding
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import run_filters
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
     DeviceCycle,
@@ -64,6 +66,30 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
     return list(dict.fromkeys(_DeviceRefusal(state, turn, cycle).obstacles()))
 
 
+def are_devices_too_few(state: State, entity: Entity, now: int) -> bool:
+    """Whether the Pods with claims are equal, and use up the devices of their nodes before all are placed.
+
+    Then no other placement of the Pods without claims would leave them more.
+    """
+    claimants = ((pod, state.claimant_of(pod)) for pod in state.pending_pods_of(entity))
+    users = [pod for pod, claimant in claimants if claimant.entries or claimant.extended]
+    if len({(pod.spec.shape, pod.spec.entries) for pod in users}) != 1:
+        return False
+    if not all(entry.template for entry in users[0].spec.entries):
+        return False  # a shared claim ties them to the node of the first Pod
+    turn = first_unfit_pod(state, entity, now, [pod.key for pod in users])
+    if turn is None or turn.usage.claims is None or len(turn.usage) < len(state.node_records):
+        return False
+    if run_filters(turn.usage, turn.shape).prefilter is not None:
+        return False
+    cycle = turn.usage.claims.plugin_cycle_state(DynamicResources.name)
+    claimant = claims_that_can_be_evaluated(state, turn.pod)
+    if not isinstance(cycle, DeviceCycle) or (demand := cycle.pre_filter(claimant)) is None:
+        return False
+    allowed = node_eligibility(turn.usage, turn.pod.spec.shape).allowed
+    return all(cycle.filter(demand, node).reasons for node in compress(turn.usage.columns.facts, allowed))
+
+
 class _DeviceRefusal:
     """Explains why no node can allocate a Pod's DRA devices, at the moment when the Pod was tried."""
 
@@ -79,6 +105,7 @@ class _DeviceRefusal:
         elif self._evaluation.prefilter is None and (refused := self._refused_nodes()):
             yield from self._explain_allocated_claims(refused)
             yield from self._explain_best_failing_node(refused)
+            yield from self._explain_nodes_without_slices(refused)
             yield from islice(self._explain_nodes_with_devices(), _MAX_REASONS)
 
     def _refused_nodes(self) -> list[NodeFacts]:
@@ -146,6 +173,31 @@ class _DeviceRefusal:
                     f"the ResourceSlices of pool {pool} are {flaw}, so its devices do not count"
                 )
 
+    def _explain_nodes_without_slices(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
+        """Name the nodes that lack the slices of a driver which serves the Pod on a node of their type."""
+        pools = self._state.devices.pools
+        drivers = {
+            node.name: {each.id[0] for each in pools.candidates_for_node(node.name)} for node in self._nodes
+        }
+        by_hardware = _group_by_hardware(self._nodes)
+        for hardware, alike in _group_by_hardware(refused).items():
+            model = max(by_hardware[hardware], key=lambda node: len(drivers[node.name]))
+            lacking = [node for node in alike if drivers[node.name] < drivers[model.name]]
+            for driver in self._drivers_of_matching_devices(model) if lacking else ():
+                if names := sorted(node.name for node in lacking if driver not in drivers[node.name]):
+                    nodes = f"{first_few(compress_names(names))} {by_count(len(names), 'has', 'have')}"
+                    text = (
+                        f"{nodes} no ResourceSlice of {driver}, unlike {model.name}: check that driver there"
+                    )
+                    yield ClaimObstacle(text, (f"Node/{names[0]}",))
+
+    def _drivers_of_matching_devices(self, node: NodeFacts) -> list[str]:
+        devices: list[PublishedDevice] = []
+        for _, cause in self._causes_by_node([node]):
+            for unserved in cause.alternatives:
+                devices += (device for device, why in unserved.obstacles if not isinstance(why, NotSelected))
+        return sorted({device.id.driver for device in devices})
+
     def _node_lacking_least(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
         """Return the node closest to serving the claims, and why it fails; ties prefer busy devices."""
         causes, with_devices = [], 0
@@ -191,6 +243,15 @@ class _DeviceRefusal:
             yield ClaimObstacle(
                 f"{first_few(compress_names(sorted(names)))} {has} {text}", (f"Node/{min(names)}",)
             )
+
+
+def _group_by_hardware(nodes: Iterable[NodeFacts]) -> dict[Hashable, list[NodeFacts]]:
+    """Group nodes by instance type and cpus. The memory of equal machines differs slightly."""
+    groups: dict[Hashable, list[NodeFacts]] = {}
+    for node in nodes:
+        hardware = node.labels.get("node.kubernetes.io/instance-type"), node.allocatable.get(CPU)
+        groups.setdefault(hardware, []).append(node)
+    return groups
 
 
 # The Pods that use the devices that a request could use.

@@ -10,6 +10,7 @@ from ganger.domain.findings.phrase import Private, Ref, RefList, phrase
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import SelectorTerm, term_text
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import MEMORY
 from ganger.domain.kube.wording import by_count, count_noun, first_few
@@ -31,6 +32,7 @@ from ganger.domain.nodes.plugins.claims.volume_binding import (
 )
 from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE, disk_conflicts
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -48,8 +50,12 @@ from ganger.domain.volumes.supply import (
     to_delayed_claim,
 )
 from ganger.domain.volumes.topology import is_node_in_zones, node_matches_terms, zone_requirements
+from ganger.domain.workloads.controllers.disk_affinity import (
+    disk_requirements,
+    shape_with_disks,
+)
 from ganger.why.explaining.analysis import ClaimObstacle
-from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability
+from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability, first_waiting_pod
 
 _PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}
 """By the end of the key of a label, since drivers have keys of their own."""
@@ -66,7 +72,7 @@ class PodWithVolumes(NamedTuple):
     @property
     def claims(self) -> list[VolumeClaimFacts]:
         """The Pod's PersistentVolumeClaims that exist."""
-        return list(filter(None, map(self.state.volumes.claims.get, self.needs.claim_keys(self.pod.key))))
+        return _claims_of(self.state, self.pod)
 
     def other_members(self) -> list[Pod]:
         """Return the other pending Pods of the same group or tree of groups."""
@@ -198,15 +204,57 @@ class _NodeRestriction(NamedTuple):
     objects: tuple[str, ...]
 
 
+def counted_shape_of(state: State, pod: Pod) -> PodShape:
+    """Return the shape by which to count the Pod's room: with its disks, if they exclude some of its nodes.
+
+    If they exclude all, the sentences of this module say more than a count.
+    """
+    own = pod.spec.shape
+    if (confined := shape_with_disks(state, pod)) is own:
+        return own
+    columns = state.nodes.current_columns()
+    selected = columns.memoized(_count_selected_nodes, own)
+    return confined if 0 < columns.memoized(_count_selected_nodes, confined) < selected else own
+
+
+def _count_selected_nodes(columns: NodeColumns, shape: PodShape) -> int:
+    return int(np.count_nonzero(~NodeAffinityPlugin().refused_nodes(columns, shape)))
+
+
+def reasons_about_place_of_disks(state: State, shape: ShapeFinding) -> tuple[str, ...]:
+    """Return the reasons of the volume plugins for which `counted_shape_of` accounts."""
+    pod = first_waiting_pod(state, shape)
+    if pod is None or pod.spec.volumes is None or not disk_requirements(counted_shape_of(state, pod)):
+        return ()
+    unbound = (each for each in _claims_of(state, pod) if not each.is_bound)
+    classes = map(state.volumes.class_of, unbound)
+    if all(each and each.has_provisioner for each in classes):
+        return OUT_OF_REACH, OTHER_ZONE, NO_VOLUME
+    return OUT_OF_REACH, OTHER_ZONE
+
+
+def describe_place_of_disks(state: State, pod: Pod) -> str:
+    """Say where the volume is that leaves the Pod the fewest nodes; empty if all nodes reach all volumes."""
+    places = _node_restrictions(state, pod, state.nodes.current_columns())
+    return places[0].text if places else ""
+
+
+def _claims_of(state: State, pod: Pod) -> list[VolumeClaimFacts]:
+    keys = pod.spec.volumes.claim_keys(pod.key) if pod.spec.volumes else ()
+    return list(filter(None, map(state.volumes.claims.get, keys)))
+
+
+def _node_restrictions(state: State, pod: Pod, columns: NodeColumns) -> list[_NodeRestriction]:
+    """Return the restrictions that exclude a node, the narrowest first."""
+    claims = _claims_of(state, pod)
+    places = (each for claim in claims for each in _node_restrictions_of_claim(state.volumes, claim, columns))
+    return sorted((place for place in places if not place.nodes.all()), key=lambda place: place.nodes.sum())
+
+
 def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """Yield an obstacle about the Pod's claims that allow only some nodes, if it has any."""
-    columns = waiting.state.nodes.usage_for_cycle().columns
-    found = (
-        place
-        for claim in waiting.claims
-        for place in _node_restrictions_of_claim(waiting.state.volumes, claim, columns)
-    )
-    places = sorted((place for place in found if not place.nodes.all()), key=lambda place: place.nodes.sum())
+    columns = waiting.state.nodes.current_columns()
+    places = _node_restrictions(waiting.state, waiting.pod, columns)
     if not places:
         return
     first, nodes = places[0], places[0].nodes
