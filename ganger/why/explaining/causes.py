@@ -179,7 +179,9 @@ def _build_root_cause(
             *_pinned_domain_clauses(state, pinned),
             *(misfit.reasons if has_details else ()),
         )
-        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource or lacking)
+        resource = best.resource or misfit.resource or lacking
+        claims = misfit.objects if misfit.kind in _CLAIM_CAUSES else ()
+        misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=resource, objects=claims)
         domain = best.domain
     first, *more = misfit.clauses
     remarks = _affinity_clauses(state, pinned)

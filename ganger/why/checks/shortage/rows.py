@@ -19,6 +19,7 @@ from ganger.domain.nodes.node_columns import AmountArray, Mask, NodeColumns, Row
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.plugin import ClusterFacts
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.controllers.disk_affinity import disk_requirements
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
 from ganger.why.checks.shortage.needs import Need
 
@@ -223,7 +224,13 @@ class RowMaker:
         if shape.required:
             terms.append(" or ".join(map(term_text, shape.required)))
         text = ", ".join(terms)
-        return text if len(text) <= _LONGEST_SELECTOR else "the labels that it selects"
+        if len(text) <= _LONGEST_SELECTOR:
+            return text
+        return (
+            "the labels that it and its disk need"
+            if disk_requirements(shape)
+            else "the labels that it selects"
+        )
 
     def _unmet_labels(self) -> str:
         if self._access.selected.any():

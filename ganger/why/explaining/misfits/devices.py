@@ -19,6 +19,8 @@ from ganger.domain.devices.picks import device_view_for_selectors
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.findings.phrase import RefList, phrase
+from ganger.domain.findings.shortage import NodesWithTrait
+from ganger.domain.findings.shortage_words import describe_nodes
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import CPU
@@ -159,14 +161,16 @@ class _DeviceRefusal:
             yield _obstacle_naming_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
 
     def _explain_best_failing_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
-        if (closest := self._node_lacking_least(refused)) is None:
+        if not (causes := self._causes_to_compare(refused)):
             return
-        node, cause = closest
+        node, cause = max(causes, key=lambda each: self._closeness_sort_key(each[1]))
         for found in cause.alternatives:
             text = f"(request {found.request.name}) {_describe_device_shortfall(found, node)}"
             yield _obstacle_naming_claim(self._state, cause.claim, text)
             yield from _explain_devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
             yield from map(ClaimObstacle, _describe_unusable_devices(found, node))
+        if not _count_if_too_few(cause):
+            yield from _explain_nodes_with_too_few_devices(causes)
         for pools, flaw in ((cause.incomplete_pools, "incomplete"), (cause.invalid_pools, "invalid")):
             for pool in pools:
                 yield ClaimObstacle(
@@ -185,11 +189,9 @@ class _DeviceRefusal:
             lacking = [node for node in alike if drivers[node.name] < drivers[model.name]]
             for driver in self._drivers_of_matching_devices(model) if lacking else ():
                 if names := sorted(node.name for node in lacking if driver not in drivers[node.name]):
-                    nodes = f"{first_few(compress_names(names))} {by_count(len(names), 'has', 'have')}"
-                    text = (
-                        f"{nodes} no ResourceSlice of {driver}, unlike {model.name}: check that driver there"
-                    )
-                    yield ClaimObstacle(text, (f"Node/{names[0]}",))
+                    trait = f"no ResourceSlice of {driver}, unlike {model.name}: check the driver"
+                    nodes = NodesWithTrait(tuple(names), "has", trait)
+                    yield ClaimObstacle(describe_nodes(nodes), (f"Node/{names[0]}",))
 
     def _drivers_of_matching_devices(self, node: NodeFacts) -> list[str]:
         devices: list[PublishedDevice] = []
@@ -198,17 +200,17 @@ class _DeviceRefusal:
                 devices += (device for device, why in unserved.obstacles if not isinstance(why, NotSelected))
         return sorted({device.id.driver for device in devices})
 
-    def _node_lacking_least(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
-        """Return the node closest to serving the claims, and why it fails; ties prefer busy devices."""
+    def _causes_to_compare(self, refused: list[NodeFacts]) -> list[tuple[str, Unallocatable]]:
         causes, with_devices = [], 0
         for node, cause in self._causes_by_node(refused):
             causes.append((node, cause))
             with_devices += any(map(_count_matching_devices, cause.alternatives))
             if with_devices == _MAX_COMPARED_NODES:
                 break
-        return max(causes, key=lambda each: self._closeness_sort_key(each[1]), default=None)
+        return causes
 
     def _closeness_sort_key(self, cause: Unallocatable) -> tuple[int, ...]:
+        """Rank a node by how close it is to serving the claims; ties prefer busy devices."""
         holders = self._state.devices.usage.users_of
         return max(
             (
@@ -310,6 +312,24 @@ def _claim_consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | 
 def _count_matching_devices(unserved: UnservedRequest) -> int:
     """Count the devices of the node that the selectors accept, free or not."""
     return len(unserved.usable) + sum(not isinstance(why, kinds.NotSelected) for _, why in unserved.obstacles)
+
+
+def _count_if_too_few(cause: Unallocatable) -> int:
+    """Count the devices that a request could use on the empty node; 0 if they are enough."""
+    unserved, *alternatives = cause.alternatives
+    in_use = (kinds.DeviceInUse, kinds.CapacityShort, kinds.CounterShort)
+    count = len(unserved.usable) + sum(isinstance(why, in_use) for _, why in unserved.obstacles)
+    return count if count < (unserved.request.count or 0) and not alternatives else 0
+
+
+def _explain_nodes_with_too_few_devices(
+    causes: Iterable[tuple[str, Unallocatable]],
+) -> Iterator[ClaimObstacle]:
+    counts = {node: _count_if_too_few(cause) for node, cause in causes}
+    if most := max(counts.values()):
+        names = sorted(node for node, count in counts.items() if count == most)
+        nodes = NodesWithTrait(tuple(names), "has", f"only {count_noun(most, 'usable device')}")
+        yield ClaimObstacle(describe_nodes(nodes), (f"Node/{names[0]}",))
 
 
 def _describe_device_shortfall(unserved: UnservedRequest, node: str) -> str:
