@@ -47,10 +47,20 @@ class RecreateObjects(msgspec.Struct, frozen=True):
     rewrite: Rewrite
 
 
+class SubmitAgain(msgspec.Struct, frozen=True):
+    """An edit that deletes a job, and submits it again with the other edits of the request.
+
+    A change of a fixed Pod template implies this edit.
+    """
+
+    kind: str
+    key: str
+
+
 class Configure(msgspec.Struct, frozen=True):
     """An edit that replaces the scheduler's KubeSchedulerConfiguration."""
 
     document: Manifest
 
 
-Edit: TypeAlias = PutObject | DeleteObject | ChangeObject | RecreateObjects | Configure
+Edit: TypeAlias = PutObject | DeleteObject | ChangeObject | RecreateObjects | SubmitAgain | Configure

@@ -28,9 +28,15 @@ from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid,
 from ganger.domain.workloads.validation.operators.registry import check_update_of_running_job
 from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
+from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.whatif.unknown_kinds import is_job_of_unknown_kind
-from ganger.why.trial.editing import events_for_read_only_edit, read_only_kind_of_manifest, ref_from_manifest
+from ganger.why.trial.editing import (
+    events_for_read_only_edit,
+    job_before_edit,
+    read_only_kind_of_manifest,
+    ref_from_manifest,
+)
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -179,11 +185,14 @@ def _apply_read_only_kind(
         else validate_update(declared, manifest, existing.manifest, minor)
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
+    job = job_before_edit(state, cluster.manifests_at, declared, key)
     cluster.append(
         events_for_read_only_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
+    updated = cluster.state.read_objects[declared.name][key]
+    if job is not None:
+        append_with_garbage(cluster, job.events_of_update(cluster.state))
     if existing is not None:
-        updated = cluster.state.read_objects[declared.name][key]
         warnings = [*warnings, *check_update_of_running_job(manifest, existing.manifest, updated.manifest)]
     change: Change = "created" if existing is None else "configured"
     ignored = unknown_field_warnings(manifest, readers_in(state))

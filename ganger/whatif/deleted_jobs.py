@@ -1,19 +1,17 @@
 """The deletions of a what-if: objects, and jobs of any kind with all that they own."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Sequence
 from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import ObjectGone, Payload, PersistentVolumeClaimDeleted
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.log.events import Payload
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import stored_workload_manifest
-from ganger.why.trial.editing import job_deletion_events
+from ganger.why.trial.job_removal import JobObjects, collect_garbage, objects_of_job, removal_events
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -30,6 +28,7 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
     for kind, key in dict.fromkeys(targets):
         if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one retains its objects
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
+            _delete_groups_in(cluster, key)
         if find_kind(kind.name) is not None:
             objects.append((kind, key))
             continue
@@ -46,24 +45,31 @@ def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> l
 
 def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
     """Delete the jobs that still exist, and return an outcome for each. A shared group is deleted once."""
-    cases = (Case(cluster, cluster.state, cluster.clock.now(), ref) for ref in jobs)
-    gone = {case.ref: payloads for case in cases if (payloads := list(_deletion_events(case)))}
-    if gone:
-        cluster.append(list(dict.fromkeys(chain.from_iterable(gone.values()))), actor=USER)
-    return [RequestOutcome(_ad_hoc_job_kind(ref.kind), ref.key, "deleted", None) for ref in gone]
+    state = cluster.state
+    cases = (Case(cluster, state, cluster.clock.now(), ref) for ref in jobs)
+    gone = {
+        each.ref: removal_events(state, objects_of_job(state, each.manifests_at, each.job)) for each in cases
+    }
+    append_with_garbage(cluster, list(dict.fromkeys(chain.from_iterable(gone.values()))))
+    return [RequestOutcome(_ad_hoc_job_kind(ref.kind), ref.key, "deleted", None) for ref in gone if gone[ref]]
 
 
-def _deletion_events(case: Case) -> Iterator[Payload]:
-    """Yield the events that delete a job, the claims that it owns, and its Kueue Workload."""
-    yield from job_deletion_events(case.state, case.job)
-    owners = {part.uid for part in case.job.parts if part.uid}
-    for key, claim in sorted(case.state.volumes.claims.items()):
-        if claim.owner_uid in owners:
-            yield PersistentVolumeClaimDeleted(key=key, uid=claim.uid)
-    if (workload := stored_workload_manifest(case)) is not None:
-        metadata = workload["metadata"]
-        key = f"{case.ref.namespace}/{metadata['name']}"
-        yield ObjectGone(key=key, kind=KUEUE_WORKLOAD.name, uid=metadata.get("uid", ""))
+def _delete_groups_in(cluster: Cluster, namespace: str) -> None:
+    """Delete the groups that users have written, which outlive their jobs but not their namespace."""
+    groups = (*cluster.state.composites.values(), *cluster.state.groups.values())
+    roots = tuple(each.subject for each in groups if each.namespace == namespace and each.parent is None)
+    append_with_garbage(cluster, removal_events(cluster.state, JobObjects(groups=roots)))
+
+
+def append_with_garbage(cluster: Cluster, events: Sequence[Payload]) -> None:
+    """Append `events` to a fork, and then remove the claims of the objects that they delete."""
+    if not events:
+        return
+    cluster.append(events, actor=USER)
+    batch = cluster.new_batch()
+    collect_garbage(cluster.state, batch, events)
+    if batch.payloads:
+        cluster.append(batch.payloads, actor=USER)
 
 
 def _ad_hoc_job_kind(name: str) -> Kind:

@@ -8,18 +8,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
+from ganger.whatif.deleted_jobs import append_with_garbage
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_cycles import case_in_fork, has_quota_reserved, simulate_kueue_cycles
 from ganger.whatif.pod_dry_run import PodDryRun
 from ganger.whatif.submissions import KueueAdmissionDecision, Submission, job_manifests_among, submit_job
+from ganger.why.trial.job_removal import pod_deleted_event
 from ganger.worker.batch import RequestOutcome
 
 
@@ -86,8 +86,7 @@ class AdmissionComparison:
         pods = [
             pod for key in self._differing if key in turns.evicted for pod in _member_pods(fork.state, key)
         ]
-        if gone := [PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods]:
-            fork.cluster.append(gone, actor=USER)
+        append_with_garbage(fork.cluster, list(map(pod_deleted_event, pods)))
         with_quota = {key for key, each in turns.objects.workloads.items() if has_quota_reserved(each)} - {
             *turns.evicted
         }

@@ -15,7 +15,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PersistentVolumeClaimAdded
+from ganger.domain.log.events import PersistentVolumeClaimAdded, PersistentVolumeClaimDeleted
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.creation.claim_limits import refused_claims
@@ -26,16 +26,21 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses, unchecked_fields_of_pod
 from ganger.domain.workloads.queues.kueue.reading import has_cluster_queues
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
-from ganger.whatif.controller_objects import creation_events_for_pods, needs_change_or_is_unknown
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
 from ganger.whatif.unchecked import unchecked_queue_clauses
 from ganger.why.case.case import Case
-from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
+from ganger.why.checks.submitted_job import (
+    check_created_objects,
+    findings_at_stages,
+    needs_change_or_is_unknown,
+)
 from ganger.why.trial.as_observed import observed_events_for
-from ganger.why.trial.editing import events_for_read_only_edit, pod_deleted_event
+from ganger.why.trial.editing import events_for_read_only_edit
+from ganger.why.trial.job_removal import pod_deleted_event
+from ganger.why.trial.job_submission import create_pods_with_gang
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -143,13 +148,17 @@ def _admit_pod(
     if kueue.queue_name_of(pod) and has_cluster_queues(state):
         gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
-    created = creation_events_for_pods(case, pod, [pod], 1)
+    created = check_created_objects(case, create_pods_with_gang(case.trial(), pod, [pod], 1))
     findings = created.findings
     if created.blocked is None:
         planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
             pod["metadata"], pod["spec"], None
         )
-        claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
+        claims = [
+            each
+            for each in planned
+            if isinstance(each, PersistentVolumeClaimAdded | PersistentVolumeClaimDeleted)
+        ]
         fork.cluster.append([*claims, *created.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [
             each for each in findings_of(case_in_fork(fork, ref)) if _may_block_at_scheduling(each)
@@ -213,8 +222,7 @@ class _UncreatedPodCase(Case):
 
 
 def _creation_refusals(case: Case) -> list[Finding]:
-    checks = (each for each in checks_of(Stage.CREATION) if each.applies(case) and not each.is_last_resort)
-    return [finding for check in checks for finding in check.run(case) if finding.needs_change]
+    return [each for each in findings_at_stages(case, Stage.CREATION) if each.needs_change]
 
 
 def _with_pod_type_meta(manifest: Manifest) -> Manifest:

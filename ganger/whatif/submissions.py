@@ -17,6 +17,7 @@ from ganger.domain.findings.phrase import Audience, Ref, join_phrases
 from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
+from ganger.domain.log.events import Payload
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
@@ -27,7 +28,6 @@ from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.domain.workloads.validation.operators.registry import operator_doubts
 from ganger.history.lookup.jobs import all_jobs
-from ganger.whatif.controller_objects import needs_change_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_cycles import case_in_fork, with_case_before_change
 from ganger.whatif.pod_dry_run import AdmittedPods, PodDryRun, admit_pods_in_dry_run
@@ -45,8 +45,10 @@ from ganger.why.checks.scheduling.shared_disks import (
     findings_of_disks_in_use,
     findings_of_simulated_placement,
 )
+from ganger.why.checks.submitted_job import CheckedObjects, check_created_objects, needs_change_or_is_unknown
 from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_only_kind_of_manifest
+from ganger.why.trial.job_submission import JobController
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -67,6 +69,11 @@ class KueueAdmissionDecision(NamedTuple):
     placings: Mapping[str, QueueAdditions] | None = None
     needed: int = 0
     doubt: str = ""
+
+    @property
+    def overrides_checks(self) -> bool:
+        """Whether it replaces the findings on the queue, which do not know the other submitted jobs."""
+        return self.placings is not None or bool(self.doubt)
 
 
 class Submission(NamedTuple):
@@ -245,56 +252,92 @@ def submit_job(
     if fork.state.observed is None:
         _serve_schedulers_of_job(fork, ref)
     case = with_case_before_change(without, case_in_fork(fork, ref))
-    job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
+    roles, needed = _wanted_pods(case, queue)
     findings = list(filter(needs_change_or_is_unknown, findings_of(case)))
-    roles: Sequence[PodRole] = job.missing if job.pods or facts is None else facts.roles
-    needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
-    if queue is not None and (queue.placings is not None or queue.doubt):
-        findings = [each for each in findings if each.stage is not Stage.QUEUE]
-        roles, needed = queue.roles, queue.needed
-    assumed = tuple(job_assumption_sentences(case, written))
-    if queue is not None and not queue.admits:
-        if may_fit_across_flavors(case, findings, written):
-            findings = [each for each in findings if each.stage is not Stage.QUEUE]
-            queue = queue._replace(
-                doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"
-            )
-        return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
-    if _blocks_pod_creation(findings):
-        return Submission(ref, findings, needed, "", assumed=assumed)
-    roles = _restore_templates(
-        roles, written, job.parts[0].reader if job.parts else None, with_spec=server is not None
-    )
-    admitted = admit_pods_in_dry_run(server, case, roles) if server and written else AdmittedPods(roles)
+    submission = Submission(ref, findings, needed, "", assumed=tuple(job_assumption_sentences(case, written)))
+
+    if queue is not None:
+        submission = _with_kueue_decision(submission, case, queue, written)
+    if submission.is_blocked_before_scheduling:
+        return submission
+
+    admitted = _admit_pods(case, roles, written, server)
     if admitted.refusals:
-        return Submission(ref, admitted.refusals, needed, "", assumed=assumed, dry_run=admitted)
-    findings += (each for each in admitted.open_findings if each not in findings)
-    created = simulate_job_controller(
-        case, written, admitted.roles, needed, queue.placings if queue else None
-    )
-    if created.events:
-        with preserve_ownership_index(fork.state, case.makers, created.events):
-            fork.cluster.append(created.events, actor=USER)
-    if created.blocked is not None:
-        findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
-    findings += (each for each in created.findings if each not in findings)
-    doubts = (
-        *describe_possible_mistakes(written or {}, readers_in(case.state)),
-        *operator_doubts(written or {}),
-        created.doubt,
-        admitted.doubt,
-        *unchecked_job_clauses(case, case_in_fork(fork, ref), written, is_queued=queue is not None),
-    )
-    doubt = "; ".join(islice(dict.fromkeys(filter(None, doubts)), _MAX_DOUBTS))
-    return Submission(
-        ref,
-        findings,
-        needed,
-        doubt,
-        assumed=assumed,
+        return submission._replace(findings=admitted.refusals, dry_run=admitted)
+
+    controller = JobController(case.trial(), case.job, (queue.placings if queue else None) or {})
+    created = check_created_objects(case, controller.create_objects(admitted.roles, needed, written))
+    _append_to_fork(fork, case, created.events)
+
+    unchecked = unchecked_job_clauses(case, case_in_fork(fork, ref), written, is_queued=queue is not None)
+    return submission._replace(
+        findings=_merge_findings(submission.findings, admitted, created),
+        not_judged=_describe_doubts(case, written or {}, (created.doubt, admitted.doubt, *unchecked)),
         blocked=created.blocked,
         dry_run=admitted,
     )
+
+
+def _wanted_pods(case: Case, queue: KueueAdmissionDecision | None) -> tuple[Sequence[PodRole], int]:
+    """Return the roles of the Pods to create, and how many Pods the job needs on nodes."""
+    if queue is not None and queue.overrides_checks:
+        return queue.roles, queue.needed
+    job = case.job
+    if job.pods:
+        return job.missing, job.needed or 0
+    facts = job.parts[0].facts if job.parts else None
+    if facts is None:
+        return job.missing, sum(role.number for role in job.missing)
+    return facts.roles, facts.minimum or sum(role.number for role in facts.roles)
+
+
+def _with_kueue_decision(
+    submission: Submission, case: Case, queue: KueueAdmissionDecision, written: Mapping[str, Any] | None
+) -> Submission:
+    other_stages = [each for each in submission.findings if each.stage is not Stage.QUEUE]
+    if queue.overrides_checks:
+        submission = submission._replace(findings=other_stages)
+    if queue.admits:
+        return submission
+    if may_fit_across_flavors(case, submission.findings, written):
+        doubt = "no flavor has quota for all its Pods, but Kueue admits them one by one"
+        return submission._replace(findings=other_stages, not_judged=doubt, is_queued=True)
+    return submission._replace(not_judged=queue.doubt, is_queued=True)
+
+
+def _admit_pods(
+    case: Case, roles: Sequence[PodRole], written: Mapping[str, Any] | None, server: PodDryRun | None
+) -> AdmittedPods:
+    reader = case.job.parts[0].reader if case.job.parts else None
+    roles = _restore_templates(roles, written, reader, with_spec=server is not None)
+    return admit_pods_in_dry_run(server, case, roles) if server and written else AdmittedPods(roles)
+
+
+def _append_to_fork(fork: Fork, case: Case, events: Sequence[Payload]) -> None:
+    if events:
+        with preserve_ownership_index(fork.state, case.makers, events):
+            fork.cluster.append(events, actor=USER)
+
+
+def _merge_findings(
+    before: Sequence[Finding], admitted: AdmittedPods, created: CheckedObjects
+) -> list[Finding]:
+    """Return each finding once. A refusal of the job's real Pods replaces the look ahead at scheduling."""
+    findings = list(before)
+    findings += (each for each in admitted.open_findings if each not in findings)
+    if created.blocked is not None:
+        findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
+    findings += (each for each in created.findings if each not in findings)
+    return findings
+
+
+def _describe_doubts(case: Case, written: Mapping[str, Any], about_pods: Iterable[str]) -> str:
+    doubts = (
+        *describe_possible_mistakes(written, readers_in(case.state)),
+        *operator_doubts(written),
+        *about_pods,
+    )
+    return "; ".join(islice(dict.fromkeys(filter(None, doubts)), _MAX_DOUBTS))
 
 
 def _serve_schedulers_of_job(fork: Fork, ref: Ref) -> None:

@@ -13,12 +13,12 @@ from typing import Any, Final
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.domain.findings.edits import RecreateObjects, SubmitAgain
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.remedy_kinds import Fix, RemedyKind
 from ganger.domain.findings.shown import ShownFinding, render_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
-from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
@@ -34,6 +34,7 @@ from ganger.why.question import findings_with_remedies
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _TEMPLATE_KINDS: Final = (Fix.CHANGE_TEMPLATE, Fix.USE_OTHER_NODES)
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
+_RECREATE_PATTERN: Final = re.compile(r", then recreate (?:\d+ )?Pods? .*")
 _RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them|both) again|, after you delete it")
 
 
@@ -72,12 +73,12 @@ def _remedies_ignoring_bound_pods(
     case: Case, known_kinds: Collection[RemedyKind], late: Callable[[], bool]
 ) -> list[Remedy]:
     """Return extra remedies for a new job, found as if the fork had not yet created any of its Pods."""
-    if not case.job.bound:
+    declared = case.job.parts[0].declared if case.job.parts else None
+    if declared is None or not case.job.bound:
         return []
-    gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
-    found = findings_with_remedies(
-        case.in_trial_state(case.trial().apply_events(gone)), SearchBudget(None, late), all_pods=True
-    ).remedies
+    if (anew := case.after_edits([SubmitAgain(declared.name, case.ref.key)])) is None:
+        return []
+    found = findings_with_remedies(anew, SearchBudget(None, late), all_pods=True).remedies
     return [
         one
         for one in found
@@ -110,14 +111,26 @@ def _fork_only_objects(job: JobView, before: State) -> Iterator[Ref]:
 def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, fork_only: Collection[Ref]) -> Remedy:
     """Reword a remedy for a job that does not exist yet: nothing is recreated, and it loses no Pods."""
     loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in fork_only)
+    if _recreates_only(remedy, fork_only):
+        remedy = replace(remedy, phrase=_without_words(_RECREATE_PATTERN, remedy.phrase))
     if not all(Ref.parse(each) in fork_only for each in remedy.subjects):
         return replace(remedy, loses=loses)
     steps = (*follow_up_step_clause(case, is_template=True), *follow_up_step_clause(case, is_template=False))
-    parts = (part for part in remedy.phrase if part not in steps)
-    phrase = [_RESUBMIT_PATTERN.sub("", part) if isinstance(part, str) else part for part in parts]
+    parts = tuple(part for part in remedy.phrase if part not in steps)
+    phrase = list(_without_words(_RESUBMIT_PATTERN, parts))
     if isinstance(phrase[0], str) and phrase[0].startswith("recreate "):
         phrase[0] = phrase[0].removeprefix("re")
     return replace(remedy, phrase=tuple(phrase), loses=loses)
+
+
+def _recreates_only(remedy: Remedy, objects: Collection[Ref]) -> bool:
+    """Return whether the remedy recreates Pods, and all of them are among `objects`."""
+    pods = [key for edit in remedy.edits if isinstance(edit, RecreateObjects) for key in edit.pods]
+    return bool(pods) and all(Ref.parse(f"Pod/{key}") in objects for key in pods)
+
+
+def _without_words(pattern: re.Pattern[str], phrase: Phrase) -> Phrase:
+    return tuple(pattern.sub("", part) if isinstance(part, str) else part for part in phrase)
 
 
 def _commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:

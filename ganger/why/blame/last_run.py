@@ -16,7 +16,14 @@ from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.describing.field_changes import undo_field, value_at
 from ganger.domain.describing.writers import writer_of
 from ganger.domain.findings.changes import Action, Change, FieldChange
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects
+from ganger.domain.findings.edits import (
+    ChangeObject,
+    DeleteObject,
+    Edit,
+    Manifest,
+    RecreateObjects,
+    SubmitAgain,
+)
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP
@@ -77,7 +84,7 @@ def _case_of_whole_job(case: Case) -> Case:
 
 def _is_helped_by_resubmission_alone(case: Case) -> bool:
     """Return whether any old value would pass its trial, as when a webhook adds the cause to Pods."""
-    again = replace(case, level=0).after_edits(list(_deletions_of_children(case)))
+    again = replace(case, level=0).after_edits(_resubmission_edits(case))
     if again is None:
         return False
     left = [each for each in findings_left_for_job_alone(again, ()) if each.needs_change]
@@ -259,7 +266,7 @@ def _edits_of_job(case: Case, fields: Sequence[FieldChange]) -> Iterator[Edit]:
         # The Pods stay, since nothing else ties a gang by labels to its job.
         fields = [each for each in fields if "labels" not in each.path]
     else:
-        yield from _deletions_of_children(case)
+        yield from _resubmission_edits(case)
     yield ChangeObject(run.declared.name, run.ref.key, partial(_undo_fields, fields))
     top = case.job.parts[0]
     if top.declared is _CRON_JOB and top.facts is not None:  # its missing Pods come from its own template
@@ -289,18 +296,14 @@ def _size_of(facts: JobFacts | None) -> int:
     return 0 if facts is None else sum(role.number for role in facts.roles)
 
 
-def _deletions_of_children(case: Case) -> Iterator[Edit]:
-    """Yield the deletions of what the job has made. Its Pods go first, so that their groups stay."""
+def _resubmission_edits(case: Case) -> list[Edit]:
+    """Return the edits that submit the job again. A service that runs only loses its waiting Pods."""
     run = _present_run(case)
     if run is None or run.reader is None:
-        return
-    pods = case.job.pending if run.reader.rolls_out else case.job.pods
-    yield from (DeleteObject(POD.name, pod.key) for pod in pods)
+        return []
     if run.reader.rolls_out and case.job.bound:
-        return
-    for part in case.job.parts[1:]:
-        if part.ref != run.ref and part.declared is not None and part.manifest is not None:
-            yield DeleteObject(part.declared.name, part.ref.key)
+        return [DeleteObject(POD.name, pod.key) for pod in case.job.pending]
+    return [SubmitAgain(run.reader.declared.name, run.ref.key)]
 
 
 def _undo_fields(fields: Sequence[FieldChange], manifest: Manifest) -> None:

@@ -17,7 +17,6 @@ from ganger.domain.log.events import PAYLOADS, Payload
 from ganger.domain.log.observed_events import ObjectGone, ObjectObserved
 from ganger.why.blame.last_run import undo_job_changes
 from ganger.why.case.case import Case
-from ganger.why.trial.editing import pod_deleted_event
 from ganger.worker.object_views import record_of
 
 ObjectKey: TypeAlias = tuple[str, str]
@@ -103,7 +102,7 @@ class UndoneCopies:
         self._removed_pods = keys
         live = self._trial.state.pods
         if pods := [live[key] for key in sorted(keys) if key in live]:
-            self._trial.apply_events(map(pod_deleted_event, pods))
+            self._trial.remove_pods(pods)
             self._trial.release_claims_and_reservations()
 
     def _restore_objects(self, wanted: dict[ObjectKey, list[Change]]) -> None:

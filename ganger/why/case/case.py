@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar, cast
 
 from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.domain.errors import Refused
-from ganger.domain.findings.edits import Edit, RecreateObjects
+from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.stops import JobStops
@@ -129,6 +129,15 @@ class Case:
         return frozenset(key for key in self.state.leaf_group_keys(root.kind, root.key) if key not in own)
 
     @property
+    def is_job_edited(self) -> bool:
+        """Whether an object of the job was created or changed in this simulation."""
+        if self.forked_at is None:
+            return False
+        parts = ((part.declared.name, part.ref.key) for part in self.job.parts if part.declared)
+        stored = (self.state.read_objects.get(kind, {}).get(key) for kind, key in parts)
+        return any(each.revision > self.forked_at for each in stored if each)
+
+    @property
     def needs_one_pod(self) -> bool:
         return self.tests_next_pod and self.job.pods_need_each_other is None
 
@@ -218,8 +227,6 @@ class Case:
         trial = self.trial()
         try:
             trial.edit(edits, at_once=True)
-            if any(isinstance(each, RecreateObjects) for each in edits):
-                trial.create_claims()
         except Refused:
             return None
         if self.ref.kind in SCHEDULED_KINDS and record_of(trial.state, self.ref.kind, self.ref.key) is None:

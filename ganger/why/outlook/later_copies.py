@@ -23,7 +23,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import job_will_end, pod_will_end, running_job_of
 from ganger.why.checks.awaited.stalled_jobs import own_groups_of, unfinished_workload
 from ganger.why.checks.started import enough_pods_are_bound, is_pod_running
-from ganger.why.trial.editing import group_deleted_event, pod_deleted_event
+from ganger.why.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.why.trial.setbacks import is_termination_overdue
 from ganger.why.trial.trial import Trial
 

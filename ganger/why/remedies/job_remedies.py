@@ -39,7 +39,7 @@ from ganger.why.case.job_edits import (
 )
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job
 from ganger.why.checks.awaited.stalled_jobs import edits_simulating_job_end
-from ganger.why.counterfactuals.search_context import combine_remedies, manifest_subject
+from ganger.why.counterfactuals.search_context import combine_remedies
 
 _JOB = BatchJobReader.declared
 
@@ -236,23 +236,8 @@ class _RemedyTranslator:
         return replace(
             change,
             phrase=(change.phrase[0], *where),
-            edits=tuple(map(self._with_owners_kept, change.edits)),
             subjects=tuple(job.subject for job in jobs),
         )
-
-    def _with_owners_kept(self, edit: Edit) -> Edit:
-        """Return `edit` so that the Pods which it recreates still belong to their jobs."""
-        if not isinstance(edit, RecreateObjects):
-            return edit
-        stored = self._case.manifests_at([self._case.state.pods[key].manifest for key in edit.pods])
-        owners = {manifest_subject(pod): pod["metadata"].get("ownerReferences") for pod in stored.values()}
-
-        def rewrite(manifest: Manifest) -> None:
-            edit.rewrite(manifest)
-            if references := owners.get(manifest_subject(manifest)):
-                manifest["metadata"]["ownerReferences"] = references
-
-        return RecreateObjects(edit.pods, edit.others, rewrite)
 
     # The job itself
 

@@ -19,7 +19,6 @@ from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.findings.remedy_kinds import Fix, Harm
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import by_count
-from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import is_in_return_window
@@ -31,6 +30,7 @@ from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_asked_about_whole_job, plan_job_with_all_pods
+from ganger.why.checks.submitted_job import case_once_submitted
 from ganger.why.counterfactuals.rivals import (
     Rivalry,
     needs_only_resources,
@@ -153,10 +153,9 @@ def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
     top = case.job.parts[0].reader if is_asked_about_whole_job(case) else None
     if top is not None and harm_of(remedy) in (Harm.GIVES_UP, Harm.RECREATES, Harm.OTHER_REQUESTS):
         gone += () if top.rolls_out else after.job.bound
-    if not gone:
-        return after
-    deletions = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in gone)
-    return after.in_trial_state(after.trial().apply_events(deletions))
+    if gone:
+        after = after.in_trial_state(after.trial().remove_pods(gone))
+    return case_once_submitted(after)
 
 
 # Quota

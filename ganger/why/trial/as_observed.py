@@ -41,7 +41,7 @@ def observed_events_for(
             raise BadRequest(f'{payload.kind} "{payload.key.rpartition("/")[2]}" is invalid: {payload.error}')
     return [
         *(_as_update_if_exists(state, each) for each in payloads),
-        *_gang_priority_updates(trial, payloads),
+        *gang_priority_updates(trial, payloads),
     ]
 
 
@@ -63,7 +63,7 @@ def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
     return ev.PAYLOADS[f"{kind}Updated"](**fields)
 
 
-def _gang_priority_updates(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
+def gang_priority_updates(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
     """Yield events that give another system's empty gang the highest priority among its new Pods."""
     state, highest = trial.state, dict[str, int]()
     made = {each.key for each in payloads if isinstance(each, ev.PodGroupAdded)}

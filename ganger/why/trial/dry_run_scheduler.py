@@ -24,7 +24,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.store.errors import DamagedEvent
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.trial.editing import group_deleted_event, pod_deleted_event
+from ganger.why.trial.job_removal import group_deleted_event, pod_deleted_event
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of

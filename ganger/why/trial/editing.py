@@ -1,6 +1,6 @@
 """Makes edits on a batch, like the requests of a user, also for kinds that are only read."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,24 +16,20 @@ from ganger.domain.findings.edits import (
     PutObject,
     RecreateObjects,
     Rewrite,
+    SubmitAgain,
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named, not_found_error
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
-    CompositePodGroupDeleted,
     ObjectGone,
     ObjectObserved,
     Payload,
-    PodDeleted,
-    PodGroupDeleted,
 )
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView, unshared_root_groups, view_of
+from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, ReadersByKind, readers_in
 from ganger.domain.workloads.jobs.summaries import with_pod_count_summary
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
@@ -41,6 +37,8 @@ from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.why.counterfactuals.search_context import as_user_manifest
+from ganger.why.trial.edited_jobs import EditedJob
+from ganger.why.trial.job_removal import objects_of_job, removal_events
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
@@ -68,9 +66,9 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
             return [_rewrite_and_apply(batch, deepcopy(_require_stored(batch, kind, key)), rewrite)]
         case RecreateObjects(pods, others, rewrite):
             members = [("Pod", key) for key in pods]
-            made = [as_user_manifest(_require_stored(batch, *each)) for each in others]
+            made = [_as_created_again(_require_stored(batch, *each)) for each in others]
             made += [
-                as_user_manifest(batch.with_scheduling_group(key, _require_stored(batch, "Pod", key)))
+                _as_created_again(batch.with_scheduling_group(key, _require_stored(batch, "Pod", key)))
                 for key in pods
             ]
             deletions = [DeleteObject(*each) for each in (*members, *reversed(others))]
@@ -78,6 +76,14 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
                 apply_edit(batch, deletion, at_once=at_once)
             return [*deletions, *(_rewrite_and_apply(batch, manifest, rewrite) for manifest in made)]
     return [edit]
+
+
+def _as_created_again(stored: Mapping[str, Any]) -> Manifest:
+    """Return an object as its user or its controller would create it. It still belongs to its job."""
+    manifest = as_user_manifest(stored)
+    if owners := stored["metadata"].get("ownerReferences"):
+        manifest["metadata"]["ownerReferences"] = deepcopy(owners)
+    return manifest
 
 
 def _require_stored(batch: "Batch", kind: str, key: str) -> Manifest:
@@ -93,7 +99,7 @@ def _rewrite_and_apply(batch: "Batch", manifest: Manifest, rewrite: Rewrite) -> 
     return PutObject(manifest)
 
 
-# Edits of kinds that are only read, and what the controller of a job does after one.
+# Edits of kinds that are only read.
 
 
 def read_only_kind_of_manifest(
@@ -108,7 +114,7 @@ def read_only_kind_of_edit(edit: Edit, readers: ReadersByKind) -> ReadKind | Non
     """Return the kind that `edit` changes if ganger only reads it, such as a Job or a queue; else None."""
     if isinstance(edit, PutObject):
         return read_only_kind_of_manifest(edit.manifest, readers)
-    if isinstance(edit, ChangeObject | DeleteObject):
+    if isinstance(edit, ChangeObject | DeleteObject | SubmitAgain):
         return readers[edit.kind].declared if is_job_kind(edit.kind) else _DECLARED.get(edit.kind)
     return None
 
@@ -120,15 +126,38 @@ def ref_from_manifest(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
     return Ref(kind.kind.name, namespace, name)
 
 
+def key_of_edited_object(kind: ReadKind, edit: Edit) -> str:
+    assert isinstance(edit, PutObject | ChangeObject | DeleteObject | SubmitAgain)
+    return ref_from_manifest(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
+
+
+def job_before_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, key: str) -> EditedJob | None:
+    """Return the job that is about to be edited; None if the object is new, invalid or no job."""
+    if not is_job_kind(kind.name) or key not in state.read_objects.get(kind.name, {}):
+        return None
+    job = _view_of_stored_job(state, manifests_at, kind, key)
+    if job.parts[0].facts is None:
+        return None
+    return EditedJob(state, manifests_at, readers_in(state)[kind.name], job)
+
+
+def _view_of_stored_job(state: State, manifests_at: ManifestsAt, kind: ReadKind, key: str) -> JobView:
+    """A job is named with its API group if a job of another group has the same kind and name."""
+    job = view_of(state, manifests_at, Ref.parse(f"{kind.kind.name}/{key}"))
+    declared = job.parts[0].declared
+    if declared is None or declared.name == kind.name:
+        return job
+    return view_of(state, manifests_at, Ref.parse(f"{kind.name}/{key}"))
+
+
 def events_for_read_only_edit(
     state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str
 ) -> list[Payload]:
-    """Return the events that simulate editing an object that ganger only reads, such as a Job.
+    """Return the events that write or delete an object that ganger only reads, such as a Job.
 
-    A new object gets `uid`. Raises NotFound or BadRequest.
+    A new object gets `uid`. `job_before_edit` tells what follows a job's edit. Raises NotFound or BadRequest.
     """
-    assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
-    key = ref_from_manifest(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
+    key = key_of_edited_object(kind, edit)
     ref = Ref.parse(f"{kind.kind.name}/{key}")
     reader = readers_in(state)[kind.name] if is_job_kind(kind.name) else None
     stored = state.read_objects.get(kind.name, {}).get(key)
@@ -138,25 +167,19 @@ def events_for_read_only_edit(
         )
     elif stored is None:
         raise not_found_error(kind.kind, ref.name)
+    elif isinstance(edit, SubmitAgain):
+        return []
     elif isinstance(edit, ChangeObject):
         edit.rewrite(manifest := stored.manifest)
     elif reader is None:
         return [ObjectGone(key=key, kind=kind.name, uid=stored.uid)]
     else:
-        return list(job_deletion_events(state, view_of(state, manifests_at, ref)))
-    facts = None if reader is None else read_job_facts(reader, manifest)
-    body = Raw(
-        canonical_json(manifest if reader is None else with_pod_count_summary(reader, manifest, facts))
-    )
-    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if stored is None else stored.uid)
-    if reader is None or facts is None or stored is None:
-        return [seen]
-    job = view_of(state, manifests_at, ref)
-    before = job.parts[0].facts if job.parts else None
-    if reader.keeps_its_size and before is not None and facts.roles != before.roles:
-        # It is submitted again.
-        return [seen, *job_deletion_events(state, job._replace(parts=job.parts[1:], groups=()))]
-    return [seen, *map(pod_deleted_event, _pods_lost_by_job_change(job, reader, facts))]
+        job = _view_of_stored_job(state, manifests_at, kind, key)
+        return removal_events(state, objects_of_job(state, manifests_at, job))
+    if reader is not None:
+        manifest = with_pod_count_summary(reader, manifest, read_job_facts(reader, manifest))
+    body = Raw(canonical_json(manifest))
+    return [ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if stored is None else stored.uid)]
 
 
 def _merge_applied_manifest(
@@ -171,37 +194,3 @@ def _merge_applied_manifest(
         raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
     manifest: dict[str, Any] = json.decode(trimmed.body)
     return manifest
-
-
-def job_deletion_events(state: State, job: JobView) -> Iterator[Payload]:
-    """Yield the events that delete a job and all that it owns."""
-    yield from map(pod_deleted_event, job.pods)
-    yield from map(group_deleted_event, unshared_root_groups(state, job))
-    for part in job.parts:
-        if part.declared is not None and part.manifest is not None:
-            yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
-
-
-def _pods_lost_by_job_change(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
-    """Return the Pods deleted when a job is suspended, resized or gets a new template."""
-    before = job.parts[0].facts if job.parts else None
-    if before is None:
-        return []
-    has_new_template = [each.template for each in facts.roles] != [each.template for each in before.roles]
-    if (facts.suspended and not before.suspended) or (has_new_template and reader.rolls_out):
-        return [pod for pod in job.pods if not pod.terminal]
-    if facts.roles == before.roles:
-        return []
-    size = sum(role.number for role in facts.roles)
-    if reader.rolls_out and not job.groups:  # the Pods that stay have their claims
-        return [*job.bound, *sorted(job.pending, key=lambda pod: (len(pod.name), pod.name))][size:]
-    return [*job.pending, *job.bound[size:]]
-
-
-def group_deleted_event(group: Group) -> Payload:
-    deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
-    return deleted(key=group.key, uid=group.uid)
-
-
-def pod_deleted_event(pod: Pod) -> PodDeleted:
-    return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)

@@ -1,6 +1,7 @@
 """The claims that controllers will make for a Pod which does not exist yet."""
 
 from collections.abc import Iterator, Mapping
+from itertools import chain, count
 from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
@@ -15,7 +16,13 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
+from ganger.domain.log.events import (
+    Payload,
+    PersistentVolumeClaimAdded,
+    PersistentVolumeClaimDeleted,
+    PodAdded,
+    ResourceClaimAdded,
+)
 from ganger.domain.state.state import State
 from ganger.why.trial.trial import Trial
 
@@ -38,6 +45,7 @@ class PlannedClaims:
         state, objects = trial.state, trial.new_batch()
         self.left_out: dict[str, str] = {}
         self._existing = state.volumes.claims
+        self._device_claims = state.devices.claims
         self._unplannable: dict[str, str] = {}
         self._volumes: dict[str, Mapping[str, Any]] = {}
         self._devices: dict[str, Mapping[str, Any]] = {}
@@ -81,6 +89,8 @@ class PlannedClaims:
             volumes.append(volume)
             if is_new and name in self._volumes:
                 named = {"namespace": namespace, "name": kept} if kept else {**owned, "name": f"{pod}-{name}"}
+                if (left_over := self._existing.get(f"{namespace}/{named['name']}")) is not None:
+                    yield PersistentVolumeClaimDeleted(key=left_over.key, uid=left_over.uid)
                 claim = _build_manifest(
                     PERSISTENT_VOLUME_CLAIM, {**named, "uid": f"{uid}-{name}"}, self._volumes[name]
                 )
@@ -88,15 +98,19 @@ class PlannedClaims:
                     key=f"{namespace}/{named['name']}", object=Raw(canonical_json(claim))
                 )
         key = f"{namespace}/{pod}"
+        made = []
         for name, asked in self._devices.items():
-            claim = _build_manifest(
-                RESOURCE_CLAIM, {**owned, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked
-            )
-            yield ResourceClaimAdded(key=f"{key}-{name}", object=Raw(canonical_json(claim)))
-        made = [{"name": name, "resourceClaimName": f"{pod}-{name}"} for name in self._devices]
+            unused = self._unused_claim_name(namespace, f"{pod}-{name}")
+            claim = _build_manifest(RESOURCE_CLAIM, {**owned, "name": unused, "uid": f"{uid}-{name}"}, asked)
+            yield ResourceClaimAdded(key=f"{namespace}/{unused}", object=Raw(canonical_json(claim)))
+            made.append({"name": name, "resourceClaimName": unused})
         body = _build_manifest(POD, metadata, {**spec, "volumes": volumes})
         body["status"] = {"resourceClaimStatuses": made}
         yield PodAdded(key=key, group=group, object=Raw(canonical_json(body)))
+
+    def _unused_claim_name(self, namespace: str, wanted: str) -> str:
+        names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
+        return next(each for each in names if f"{namespace}/{each}" not in self._device_claims)
 
 
 def _build_manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,14 @@ from contextvars import ContextVar
 from copy import copy
 from typing import TYPE_CHECKING, Any, Final
 
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
+from ganger.domain.findings.edits import (
+    ChangeObject,
+    DeleteObject,
+    Edit,
+    PutObject,
+    RecreateObjects,
+    SubmitAgain,
+)
 from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import (
@@ -26,7 +33,7 @@ from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import next_policy_deadline
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events
-from ganger.domain.state.objects import starting_or_ending_pod_keys
+from ganger.domain.state.objects import Pod, starting_or_ending_pod_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -40,6 +47,7 @@ from ganger.worker.cluster_copy import ClusterCopy, folding_simulated_events
 from ganger.worker.object_views import manifest_in
 
 if TYPE_CHECKING:
+    from ganger.why.trial.edited_jobs import EditedJob
     from ganger.worker.batch import Batch
     from ganger.worker.controllers.controller import Controller
 
@@ -104,10 +112,43 @@ class Trial:
     def edit(self, edits: Iterable[Edit], *, at_once: bool = False) -> list[Edit]:
         """Apply edits like one API request of a user. Raises Refused if admission rejects one.
 
-        Returns equivalent edits without rewrite callbacks. A deleted or suspended job loses its Pods at once.
-        A job with a new template or size loses its pending Pods, or all in a rollout. With `at_once`, all
-        other deletions are immediate too.
+        Returns equivalent edits without rewrite callbacks. A job that is deleted, suspended or submitted
+        again loses its Pods at once. With `at_once`, all other deletions are immediate too. Claims go and
+        come with their owners.
         """
+        edits = list(edits)
+        first = len(self.payloads)
+        jobs = self._jobs_before(edits)
+        plain = self._write_objects(edits, at_once=at_once)
+        for (kind, key), job in jobs.items():
+            if key not in self.state.read_objects[kind]:
+                continue
+            if SubmitAgain(kind, key) in edits or job.needs_new_submission(self.state):
+                self._append_events(job.events_of_resubmission(self.state))
+            else:
+                self._append_events(job.events_of_update(self.state))
+        applied = self.payloads[first:]
+        self._collect_garbage(applied)
+        if any(isinstance(each, RecreateObjects) for each in edits):
+            self._create_claims(applied)
+        return plain
+
+    def _jobs_before(self, edits: Sequence[Edit]) -> "dict[tuple[str, str], EditedJob]":
+        """Return the jobs that `edits` will change, by kind and key."""
+        from ganger.domain.workloads.jobs.registry import readers_in
+        from ganger.why.trial.editing import job_before_edit, key_of_edited_object, read_only_kind_of_edit
+
+        jobs = {}
+        readers = readers_in(self.state)
+        for edit in edits:
+            if isinstance(edit, DeleteObject) or (kind := read_only_kind_of_edit(edit, readers)) is None:
+                continue
+            key = key_of_edited_object(kind, edit)
+            if (kind.name, key) not in jobs:
+                jobs[kind.name, key] = job_before_edit(self.state, self.manifests_at, kind, key)
+        return {name: job for name, job in jobs.items() if job is not None}
+
+    def _write_objects(self, edits: Sequence[Edit], *, at_once: bool) -> list[Edit]:
         from ganger.domain.workloads.jobs.registry import readers_in
         from ganger.why.trial.editing import apply_edit, events_for_read_only_edit, read_only_kind_of_edit
 
@@ -133,11 +174,31 @@ class Trial:
         self._append_events([*batch.payloads, *gone])
         return plain
 
-    def create_claims(self) -> None:
-        """Give Pods and PodGroups the ResourceClaims of their templates, as their controller would."""
+    def remove_pods(self, pods: Iterable[Pod]) -> "Trial":
+        """Delete Pods at once, with their claims. Returns this Trial."""
+        from ganger.why.trial.job_removal import pod_deleted_event
+
+        deletions = list(map(pod_deleted_event, pods))
+        self._append_events(deletions)
+        self._collect_garbage(deletions)
+        return self
+
+    def _collect_garbage(self, applied: Sequence[Payload]) -> None:
+        from ganger.why.trial.job_removal import collect_garbage
+
+        batch = self.new_batch()
+        collect_garbage(self.state, batch, applied)
+        self._append_events(batch.payloads)
+
+    def _create_claims(self, applied: Sequence[Payload]) -> None:
+        """Give the Pods and PodGroups that `applied` has added the claims of their templates."""
         from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
+        from ganger.worker.controllers.ephemeral_volumes import EphemeralVolumeController
 
         self._run_controllers(ClaimsFromTemplates)
+        added = [each for each in applied if isinstance(each, PodAdded) and each.key in self.state.pods]
+        if any(self.state.pods[each.key].spec.volumes for each in added):
+            self._run_controllers(EphemeralVolumeController, about=added)
 
     def release_claims_and_reservations(self) -> None:
         """Free the devices and volumes of ended Pods, and the nodes that are nominated or reserved."""
@@ -155,10 +216,13 @@ class Trial:
         """Return a fork that schedules by the policy which the Lease of `scheduler` names."""
         return self.fork().apply_events(published_policy_events(self.state, scheduler))
 
-    def _run_controllers(self, *kinds: "type[Controller]") -> None:
+    def _run_controllers(self, *kinds: "type[Controller]", about: Sequence[Payload] = ()) -> None:
         from ganger.worker.controllers.manager import ControllerManager
 
         controllers = ControllerManager(self.state, kinds)
+        controllers.enqueue_for_events(
+            self.state, [Event(self.state.position, self.now, each) for each in about]
+        )
         while controllers.has_work:
             controllers.reconcile_next(self.state, batch := self.new_batch())
             events = self._append_events(batch.payloads)

@@ -71,7 +71,7 @@ class ClaimRelease(Controller):
             return
         if len(left) < len(claim.reserved_for) or (claim.deleting and not left):
             batch.replace_without_admission(
-                RESOURCE_CLAIM, key, _with_consumers(existing_manifest(batch, RESOURCE_CLAIM, key), left)
+                RESOURCE_CLAIM, key, with_consumers(existing_manifest(batch, RESOURCE_CLAIM, key), left)
             )
         if (
             claim.owner is not None
@@ -120,7 +120,7 @@ def _find_consumer_record(state: State, claim: ResourceClaimFacts, user: ClaimOw
     return record if isinstance(record, Pod | Group) and record.uid == user.uid else None
 
 
-def _with_consumers(claim: Mapping[str, Any], consumers: Sequence[ClaimConsumer]) -> dict[str, Any]:
+def with_consumers(claim: Mapping[str, Any], consumers: Sequence[ClaimConsumer]) -> dict[str, Any]:
     """Return the claim with `reservedFor` replaced. If empty, its finalizer and devices are removed.
 
     A claim without the finalizer was not allocated by a scheduler. It retains its devices, as in Kubernetes.

@@ -1,12 +1,12 @@
 """A job as the scheduler gets it once Kueue admits it: on the nodes of its flavors, without its victims."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, to_int64_or_text
-from ganger.domain.log.events import PodDeleted
 from ganger.domain.quota.answers import FitGrade, FlavorGrade
 from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import find_manifest
 from ganger.why.case.case import Case
@@ -114,11 +114,11 @@ def case_after_admission(queued: QueuedWorkload) -> Case:
     smaller = fewer_pods_remedy(case, by=spared) if spared else None
     if smaller is None and not admission.victims:
         return case
-    trial = case.trial().apply_events(_victim_deletion_events(queued))
+    trial = case.trial().remove_pods(_pods_of_victims(queued))
     trial.edit(smaller.edits if smaller else ())
     return case.in_trial_state(trial)
 
 
-def _victim_deletion_events(queued: QueuedWorkload) -> Iterator[PodDeleted]:
+def _pods_of_victims(queued: QueuedWorkload) -> list[Pod]:
     pods = {pod.key: pod for each in queued.admission.victims for pod in queued.queues.pods_of(each.workload)}
-    return (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods.values())
+    return list(pods.values())

@@ -170,7 +170,8 @@ def _whole_job_does_not_fit(case: Case) -> bool:
 def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
     """Return the gang with `minResources` lowered to what its Pods request, if a what-if changed the job."""
     job, before = case.job, (case.original or case).job
-    if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
+    is_same = (job.missing, job.needed) == (before.missing, before.needed) and not case.is_job_edited
+    if job.bound or is_same:
         return gang
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
@@ -181,7 +182,7 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
         name: min(amount, sum(nlargest(needed, (int(shape.requested(name)) for shape in shapes))))
         for name, amount in gang.minimum.items()
     }
-    return gang._replace(minimum=minimum, step=minimum)
+    return gang._replace(minimum=minimum, step=minimum if job.missing else gang.step)
 
 
 def _raise_capability_remedy(over: QuotaOverrun) -> Remedy:
