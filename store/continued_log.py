@@ -3,6 +3,7 @@
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import chain, islice
 from typing import TYPE_CHECKING
 
@@ -33,7 +34,7 @@ class ContinuedLog(EventLog, ABC):
     def _positions_by_subject(self) -> Mapping[str, Sequence[int]]:
         """Return the ascending positions of its own events about each object."""
 
-    @property
+    @cached_property
     def store(self) -> "Store":  # type: ignore[override]  # a trunk in memory opens its store on demand
         return self.trunk.store
 
