@@ -19,6 +19,8 @@ VERSION_ANNOTATION: Final = "ganger.dev/api-version"
 V1ALPHA1: Final = "v1alpha1"
 V1ALPHA2: Final = "v1alpha2"
 ALPHA_VERSIONS: Final = (V1ALPHA1, V1ALPHA2)
+WORKLOAD_OF_PODS_VERSION: Final = f"{WORKLOAD.group}/{V1ALPHA1}"
+"""The `apiVersion` of a Workload that Pods name."""
 
 _MODES: Final = {"Pod": "single", "PodGroup": "all"}
 _LONGEST_NAME: Final = 253
@@ -43,6 +45,12 @@ class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=Tru
             return name
         digest = hashlib.sha256("/".join(parts).encode()).hexdigest()[:8]
         return f"{name[: _LONGEST_NAME - len(digest) - 1].rstrip('.-')}-{digest}"
+
+
+def workload_ref_of(pod: Mapping[str, Any]) -> WorkloadRef | None:
+    """Return the `workloadRef` in a Pod's stored manifest, or None."""
+    reference = pod["spec"].get("workloadRef")
+    return msgspec.convert(reference, WorkloadRef) if reference else None
 
 
 def alpha_version_of(annotations: Mapping[str, str] | None) -> str | None:

@@ -130,6 +130,7 @@ class DryRunCycle:
             if (
                 entity
                 and lacks_group
+                and self.unit.workload_ref is None
                 and self.reported.refusal
                 and not was_ever_in_log(cluster, state, entity.name)
             ):

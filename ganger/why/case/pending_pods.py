@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from ganger.domain.kube.alpha_groups import WorkloadRef, workload_ref_of
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -45,6 +46,11 @@ class PendingPods:
     @property
     def scheduler(self) -> str:
         return self.pods[0].spec.scheduler
+
+    @property
+    def workload_ref(self) -> WorkloadRef | None:
+        """The `workloadRef` by which the waiting Pods name their gang in Kubernetes 1.35, or None."""
+        return workload_ref_of(self.manifest_of(self.pods[0])) if self.pods else None
 
     def manifest_of(self, record: Pod | Group) -> Mapping[str, Any]:
         return self.trial.manifest_at(record.manifest)

@@ -1,10 +1,13 @@
 """Make a gated entity ready: remove scheduling gates, create missing members and groups."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import count, islice
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Fix, Remedy
+from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION, workload_ref_of
+from ganger.domain.kube.kinds import WORKLOAD
 from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
@@ -62,29 +65,69 @@ def _create_group_remedy(context: SearchContext) -> Remedy | None:
     )
     if entity.is_pod or not lost:
         return None
+    if reference := workload_ref_of(context.stored("Pod", context.waiting_pods[0].key)):
+        return _create_workload_remedy(context, reference.name)
     manifest = _missing_group_manifest(context)
     if manifest is None:
         return None
+    gang = manifest["spec"]["schedulingPolicy"].get("gang")
+    policy = f"minCount {gang['minCount']}" if gang else "the basic policy"
     return Remedy(
         kind=Fix.CREATE,
-        phrase=(f"create the missing {entity.kind} {entity.key}, for example with the basic policy",),
+        phrase=(f"create the missing {entity.kind} {entity.key}, for example with {policy}",),
         edits=(PutObject(manifest),),
         subjects=(entity.name,),
     )
+
+
+def _create_workload_remedy(context: SearchContext, name: str) -> Remedy | None:
+    """Return the remedy that creates a Workload of Kubernetes 1.35; None if the Workload exists."""
+    namespace = context.waiting_pods[0].namespace
+    if f"{namespace}/{name}" in context.state.other_objects.get(WORKLOAD.name, {}):
+        return None
+    sizes = _gang_sizes_in_workload(context, namespace, name)
+    groups = [{"name": group, "policy": {"gang": {"minCount": size}}} for group, size in sizes.items()]
+    manifest = {
+        "apiVersion": WORKLOAD_OF_PODS_VERSION,
+        "kind": WORKLOAD.name,
+        "metadata": {"name": name, "namespace": namespace},
+        "spec": {"podGroups": groups},
+    }
+    gangs = first_few(f"{group} (minCount {size})" for group, size in sizes.items())
+    example = f"for example with the {by_count(len(sizes), 'gang', 'gangs')} {gangs} in spec.podGroups"
+    return Remedy(
+        kind=Fix.CREATE,
+        phrase=(f"create the missing Workload {namespace}/{name}, {example}",),
+        edits=(PutObject(manifest),),
+        subjects=(manifest_subject(manifest),),
+    )
+
+
+def _gang_sizes_in_workload(context: SearchContext, namespace: str, name: str) -> dict[str, int]:
+    """Return the size of each pod group of a Workload that Pods name. Of replicas, the largest counts."""
+    state = context.state
+    members = (pod for pod in state.pods.values() if pod.group and pod.namespace == namespace)
+    without_group = (pod for pod in members if pod.group not in state.groups and not pod.terminal)
+    references = Counter(workload_ref_of(context.stored("Pod", pod.key)) for pod in without_group)
+    sizes: dict[str, int] = {}
+    for reference, size in references.most_common():
+        if reference is not None and reference.name == name:
+            sizes.setdefault(reference.pod_group, size)
+    return sizes
 
 
 def _missing_group_manifest(context: SearchContext) -> Manifest | None:
     """Build a manifest for the missing group; None if its workloadRef or PriorityClass is unknown."""
     namespace, _, name = context.entity.key.partition("/")
     first = context.waiting_pods[0].spec
-    spec: Manifest = {"schedulingPolicy": {"basic": {}}}
+    spec: Manifest = {"schedulingPolicy": {"gang": {"minCount": len(context.waiting_pods)}}}
     version = "v1beta1"
     if context.entity.kind != POD_GROUP:
         children = context.state.forest.children(context.entity.key)
         reference = context.stored(children[0].kind, children[0].key)["spec"].get("workloadRef")
         if reference is None:
             return None
-        spec["workloadRef"] = reference
+        spec = {"schedulingPolicy": {"basic": {}}, "workloadRef": reference}
         version = "v1alpha3"
     classes = {
         value.value: key for key, value in sorted(context.state.priority_classes.items(), reverse=True)

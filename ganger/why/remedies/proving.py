@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
+from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
@@ -145,7 +146,12 @@ class _RemedyTests:
             verify = partial(verify_remedy, self._case, self._findings, budget=self._budget)
             findings = without_needless_parts(self._case, findings, known, verify)
         is_at_zero = not self._case.state.node_records and autoscaler_of(self._case.state)
-        if is_at_zero or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings):
+        lacks_nodes = _was_no_node_read(self._case)
+        if (
+            is_at_zero
+            or lacks_nodes
+            or any(each.code in _OF_AUTOSCALER and not each.not_judged for each in findings)
+        ):
             findings = list(map(_without_added_nodes, findings))
         blame = Blame()
         if self._needs_repair:
@@ -159,6 +165,8 @@ class _RemedyTests:
         ]
         # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
         is_unsure = self._case.unit is not None and self._case.unit.reported.mentions_avoided_nodes
+        if lacks_nodes:
+            findings = list(map(_without_test_results, findings))
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_with_remedies_unproved, findings))
         failures = (
@@ -338,6 +346,8 @@ def _covers(proposed: Remedy, found: Remedy) -> bool:
     """Return True if a check has `proposed` the change that the search has `found`."""
     if proposed.kind is Fix.MATCH_SIZES:
         return found.kind in (Fix.LOWER_MINIMUM, Fix.CREATE, Fix.CREATE_BESIDE_JOB)
+    if proposed.kind is Fix.CHANGE_SCHEDULER and proposed.proved:
+        return found.kind in (Fix.AGREE, Fix.LOWER_MINIMUM)
     if proposed.kind is found.kind is Fix.REPAIR_DEVICES:
         return set(found.subjects) <= set(proposed.subjects)
     return (proposed.kind, proposed.subjects) == (found.kind, found.subjects)
@@ -392,10 +402,20 @@ def _without_useless_remedies(finding: Finding) -> Finding:
 
 
 def _without_added_nodes(finding: Finding) -> Finding:
-    """Drop the advice to add nodes by hand, where an autoscaler provides them."""
+    """Drop the advice to add nodes by hand, where an autoscaler provides them or none was read."""
     return replace(
         finding, remedies=tuple(one for one in finding.remedies if not one.kind.includes(Fix.ADD_NODES))
     )
+
+
+def _was_no_node_read(case: Case) -> bool:
+    state = case.state
+    return not (state.observed is None or state.node_records) and bool(find_unread_nodes(case.cluster, state))
+
+
+def _without_test_results(finding: Finding) -> Finding:
+    remedies = tuple(replace(each, then_waits=False, remains=()) for each in finding.remedies)
+    return _with_remedies_unproved(replace(finding, remedies=remedies))
 
 
 def _with_remedies_unproved(finding: Finding) -> Finding:

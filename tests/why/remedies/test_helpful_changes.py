@@ -327,7 +327,7 @@ CASES = [
     pytest.param(
         in_batches([node("n1"), *gang(1)]),
         "Pod/default/trainer-0",
-        ["create the missing PodGroup default/trainer, for example with the basic policy"],
+        ["create the missing PodGroup default/trainer, for example with minCount 1"],
         id="a group that is missing",
     ),
     pytest.param(

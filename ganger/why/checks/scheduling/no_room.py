@@ -111,6 +111,8 @@ class PodsDoNotFitCheck(Check):
             is_unmodelled=analysis.cause is None or analysis.cause.kind is CauseKind.PLUGIN,
         )
         finding = with_cause_of_refusal(case, _with_uncreated_followers_clause(unit, finding), analysis)
+        if code == Code.SCHEDULING_MEMBERS and len({pod.spec.scheduler for pod in unit.pods}) > 1:
+            finding = replace(finding, repeats=(Code.SCHEDULING_NO_SCHEDULER,))
         if finding.is_contention:
             finding = replace(finding, remedies=(*_fractional_gpu_remedies(unit), *finding.remedies))
         yield _explain_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding

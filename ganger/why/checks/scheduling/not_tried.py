@@ -11,7 +11,8 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest, RecreateObjects
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.alpha_groups import WORKLOAD_OF_PODS_VERSION
+from ganger.domain.kube.kinds import POD, WORKLOAD
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
@@ -42,7 +43,8 @@ class NotAttemptedCheck(Check):
       groups. If a group of the same Workload names an absent parent, ganger proposes to correct that name.
     - `scheduling.refusedTopology`: The gang requires a topology that ganger cannot honour.
       See docs/reference/scheduler.md#topology.
-    - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist.
+    - `scheduling.missingGroup`: The Pods' PodGroup, or its parent, does not exist. In Kubernetes 1.35, their
+      Workload does not exist, or lacks their pod group.
     - `scheduling.missingClaim`: A ResourceClaim of a Pod, or its template, does not exist or cannot be used.
     - `scheduling.inLine`: The Pods wait for ganger's first scheduling attempt.
     """
@@ -123,10 +125,7 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
                 finding,
                 remedies=untested_remedy(Fix.FIX_MINIMUM, "correct it in the Pods and in their template"),
             )
-        unread = ", or it is not among the objects that were read" if case.state.is_observe_only else ""
-        return _not_tried_finding(
-            unit, Code.SCHEDULING_MISSING_GROUP, ("a group of it is missing",), (f"{stands}{unread}",)
-        )
+        return _missing_group_finding(unit, stands)
     if gates := sorted({gate for pod in unit.pods for gate in pod.spec.gates}):
         gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
         summary = pods_summary_phrase(case, gated or waiting, "has scheduling gates", "have scheduling gates")
@@ -149,7 +148,35 @@ def _why_not_attempted_finding(case: Case, unit: SchedulingUnit) -> Finding:
     if cause is not None and (group := blocking_group_of(case, cause)) is not None:
         return _tree_without_quorum_finding(case, unit, group, cause)
     finding = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
+    if _lacks_only_pods_of_other_schedulers(unit):
+        return replace(finding, repeats=(Code.SCHEDULING_NO_SCHEDULER,))
     return _explain_minimum_above_job_size(case, unit, finding)
+
+
+def _lacks_only_pods_of_other_schedulers(unit: SchedulingUnit) -> bool:
+    if unit.group is None:
+        return False
+    members = unit.state.members_of(unit.group.key)
+    return 0 < unit.group.min_count - members.created_count <= len(members.foreign)
+
+
+def _missing_group_finding(unit: SchedulingUnit, stands: str) -> Finding:
+    """Name the missing group. Kubernetes 1.35 has no PodGroup, so there it names the Pods' Workload."""
+    code = Code.SCHEDULING_MISSING_GROUP
+    unread = ", or it is not among the objects that were read" if unit.state.is_observe_only else ""
+    if (reference := unit.workload_ref) is None:
+        return _not_tried_finding(unit, code, ("a group of it is missing",), (f"{stands}{unread}",))
+    key = f"{unit.record.namespace}/{reference.name}"
+    workload = f"Workload {key} ({WORKLOAD_OF_PODS_VERSION})"
+    if key not in unit.state.other_objects.get(WORKLOAD.name, {}):
+        clause = f"spec.workloadRef names {workload}, which does not exist{unread}"
+        return _not_tried_finding(unit, code, ("its Workload is missing",), (clause,))
+    clause = f"spec.workloadRef names the pod group {reference.pod_group}, which {workload} does not have"
+    cure = (
+        f"correct workloadRef.podGroup, or recreate Workload {key} with the pod group {reference.pod_group}"
+    )
+    finding = _not_tried_finding(unit, code, ("its pod group is missing",), (clause,))
+    return replace(finding, remedies=untested_remedy(Fix.CORRECT_VALUE, cure))
 
 
 def _tree_without_quorum_finding(case: Case, unit: SchedulingUnit, group: Group, cause: RootCause) -> Finding:

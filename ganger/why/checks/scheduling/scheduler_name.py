@@ -1,26 +1,29 @@
 """A schedulerName that no scheduler serves. A scheduler does not register, so only its work shows it."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Fix
+from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import first_few
-from ganger.domain.state.objects import Pod
+from ganger.domain.kube.wording import first_few, format_pod_names
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, events_about
 from ganger.domain.workloads.read_kinds.other_schedulers import is_same_scheduler
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.node_health import is_pod_running_well, read_pod_log_remedy
@@ -40,6 +43,8 @@ class AbsentSchedulerCheck(Check):
     """No Pod with this `schedulerName` was bound or refused since the job was created.
 
     The scheduler may not be running. After five minutes, the status becomes `blocks`.
+
+    If other members of the gang name another scheduler, the remedy is that all name the same scheduler.
     """
 
     codes = (Code.SCHEDULING_NO_SCHEDULER,)
@@ -48,6 +53,9 @@ class AbsentSchedulerCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         reported: set[str] = set()
         for unplaced in unplaced_pods(case):
+            if not reported and (mixed := _mixed_members(case, unplaced)):
+                reported.update(pod.spec.scheduler for pod in mixed.odd)
+                yield _mixed_schedulers_finding(case, mixed, unplaced.status)
             for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - reported):
                 if not _is_scheduler_active(case, name, unplaced):
                     reported.add(name)
@@ -82,10 +90,6 @@ class AbsentSchedulerCheck(Check):
         other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
         other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
 
-        def set_scheduler_name(spec: Manifest) -> None:
-            if spec.get("schedulerName", DEFAULT_SCHEDULER) == name:
-                spec["schedulerName"] = other
-
         if state.observed is not None:
             start = f"install or start the scheduler {name}"
         elif name in state.config.with_implied_names().scheduler_names:  # a log of an older release
@@ -93,9 +97,7 @@ class AbsentSchedulerCheck(Check):
         else:
             start = f"add a profile with schedulerName {name} by `ganger config set`"
         remedies = (
-            change_pod_spec_remedy(
-                case, Fix.CHANGE_SCHEDULER, f"with schedulerName {other}", pods, set_scheduler_name
-            ),
+            _change_scheduler_remedy(case, pods, other),
             *untested_remedy(Fix.START_SCHEDULER, start),
         )
         return Finding(
@@ -105,6 +107,73 @@ class AbsentSchedulerCheck(Check):
             clauses=tuple((clause,) for clause in clauses),
             remedies=() if status is Effect.UNKNOWN else remedies,
         )
+
+
+def _change_scheduler_remedy(case: Case, pods: Sequence[Pod], other: str) -> Remedy:
+    """Return the remedy that gives `pods` to the scheduler `other`."""
+    names = {pod.spec.scheduler for pod in pods}
+
+    def set_scheduler_name(spec: Manifest) -> None:
+        if spec.get("schedulerName", DEFAULT_SCHEDULER) in names:
+            spec["schedulerName"] = other
+
+    change = f"with schedulerName {other}"
+    return change_pod_spec_remedy(case, Fix.CHANGE_SCHEDULER, change, pods, set_scheduler_name)
+
+
+class _MixedMembers(NamedTuple):
+    """The `scheduler` that all members of a gang should name, and the waiting members that do not."""
+
+    scheduler: str
+    odd: Sequence[Pod]
+
+
+def _mixed_members(case: Case, unplaced: UnplacedPods) -> _MixedMembers | None:
+    """Return None unless the job's native gang or tree names several schedulers, of which one is absent."""
+    state, unit = case.state, case.unit
+    root = None if unit is None else root_group_of(state, unit.record)
+    if unit is None or root is None or root.foreign:
+        return None
+    members = case.cached_for_all_jobs(lambda _: _members_below(state, root), (_members_below, root.subject))
+    sizes = Counter(pod.spec.scheduler for pod in members)
+    if len(sizes) < 2:
+        return None
+    absent = {name for name in sizes if not _is_scheduler_active(case, name, unplaced)}
+    of_bound_pods = {pod.spec.scheduler for pod in members if pod.node}
+    best = max(sizes, key=lambda name: (name in of_bound_pods, name not in absent, sizes[name]))
+    odd = [pod for pod in members if pod.spec.scheduler != best and pod.node is None]
+    # A simulated cluster starts a gang that has its minimum without these Pods.
+    stops_gang = state.observed is not None or unit.scheduling_state is SchedulingState.GATED
+    stops_job = stops_gang or any(pod.spec.scheduler != best for pod in unplaced.pods)
+    return _MixedMembers(best, odd) if absent and odd and stops_job else None
+
+
+def _members_below(state: State, root: Group) -> list[Pod]:
+    groups = map(state.members_of, state.leaf_group_keys(root.kind, root.key))
+    keys = sorted(key for group in groups for key in (*group.bound, *group.pending, *group.foreign))
+    return [state.pods[key] for key in keys]
+
+
+def _mixed_schedulers_finding(case: Case, mixed: _MixedMembers, status: Effect) -> Finding:
+    """Return the finding for members that name another scheduler. To start that scheduler would not help."""
+    pods = format_pod_names(mixed.odd)
+    names = first_few(dict.fromkeys(pod.spec.scheduler for pod in mixed.odd))
+    remedy = _change_scheduler_remedy(
+        case.for_other_job(case.job_of(mixed.odd[0])), mixed.odd, mixed.scheduler
+    )
+    if not remedy.subjects:  # they have no template
+        phrase = (f"recreate {pods} with schedulerName {mixed.scheduler}",)
+        remedy = replace(remedy, phrase=phrase, subjects=tuple(pod.subject for pod in mixed.odd))
+    return Finding(
+        code=Code.SCHEDULING_NO_SCHEDULER,
+        status=status,
+        summary=("the members of its gang name different schedulers",),
+        clauses=(
+            (f"schedulerName is {names} in {pods}, but {mixed.scheduler} in the other members",),
+            ("all members must name the same scheduler",),
+        ),
+        remedies=(remedy,),
+    )
 
 
 def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
