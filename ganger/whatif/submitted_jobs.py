@@ -53,6 +53,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """If the job would not start, whether waiting can be enough. Left out if no remedy was searched for."""
     listed_as: tuple[str, ...] = ()
     """The groups and Pods by which the other lists of the answer name the job."""
+    root_group: str | UnsetType = UNSET
+    """The subject of the gang or tree of its Pods, which other jobs may share. Left out if it has none."""
     warnings: tuple[str, ...] = ()
     """Warnings about its manifest."""
 

@@ -1,7 +1,7 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import count, product, zip_longest
 from typing import Any, Final
 
@@ -12,13 +12,14 @@ from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.shown import ShownFinding, mark_repeats
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import describe_gaps_at
@@ -235,7 +236,7 @@ def whatif(
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(evictions_by_new_taints(without.state, changed.state, sorted(edited)))
     is_configured = any(outcome.kind is CONFIGURATION for outcome in outcomes)
-    _use_published_policy(forks, nodes.drain, configured=changed if is_configured else None)
+    _apply_policies(forks, nodes.drain, configured=changed if is_configured else None)
     until = None if span_us is None else start + span_us
 
     recorded, complete = None, True
@@ -296,11 +297,9 @@ def whatif(
     )
     unserved = find_unserved_objects(without.state, outcomes, dry_run, skipped)
     jobs = [with_source_doubt(job, without.state, unserved) for job in jobs]
-    answer = replace(
-        answer,
-        submitted=tuple(_add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)),
-    )
-    return mark_uncertain_starts_unknown(answer)
+    remedied = _add_remedies_to_blocked_jobs(jobs, submissions, forks, outcomes, is_past_deadline)
+    submitted = tuple(replace(job, findings=mark_repeats(job.findings)) for job in remedied)
+    return mark_uncertain_starts_unknown(replace(answer, submitted=submitted))
 
 
 def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
@@ -316,12 +315,10 @@ def mark_uncertain_starts_unknown(result: WhatIf) -> WhatIf:
     )
 
 
-def _use_published_policy(
-    forks: Sequence[Fork], drained: Collection[str], *, configured: Fork | None
-) -> None:
+def _apply_policies(forks: Sequence[Fork], drained: Collection[str], *, configured: Fork | None) -> None:
     """Let the forks schedule by the policy on a scheduler's Lease, if any Pod needs a node from it.
 
-    The fork `configured` keeps the configuration that the user gave it.
+    The fork `configured` uses the configuration that the user gave it, also without a Lease.
     """
     pods = (pod for fork in forks for pod in fork.state.pods.values() if not pod.terminal)
     names = sorted({pod.spec.scheduler for pod in pods if pod.node is None or pod.node in drained})
@@ -331,6 +328,17 @@ def _use_published_policy(
             events = [each for each in events if not isinstance(each, SchedulerConfigured)]
         if events:
             fork.cluster.append(events, actor=USER)
+    if configured is not None:
+        _apply_configured_policy(configured)
+
+
+def _apply_configured_policy(fork: Fork) -> None:
+    """Make ganger the scheduler of all Pods, since the policy `gpu` is off where ganger only observes."""
+    state = fork.state
+    if state.observed is None or state.schedules or state.config.gpu is None:
+        return
+    names = {*state.config.scheduler_names, *(pod.spec.scheduler for pod in state.pods.values())}
+    fork.cluster.append(state.observed.scheduler_change_events(tuple(sorted(names))), actor=USER)
 
 
 def _submission_result(
@@ -341,8 +349,11 @@ def _submission_result(
     view = JobView(submission.ref) if case is None else case.job
     entities = {each.subject for each in view.groups}
     entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
+    root = None if case is None or case.record is None else root_group_of(case.state, case.record)
     return replace(
-        job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject}))
+        job,
+        listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})),
+        root_group=UNSET if root is None else root.subject,
     )
 
 
@@ -376,22 +387,31 @@ def _add_remedies_to_blocked_jobs(
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
+    refined: dict[Hashable, tuple[ShownFinding, ...]] = {}
     for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
         if job.starts is not False or job.would_help or (case := submission.case_for_fork(changed)) is None:
             yield job
         elif searches >= _MOST_SEARCHES or late():
-            yield replace(job, would_help_cut_off=True)
+            findings = refined.get(_same_findings_key(job), job.findings)
+            yield replace(job, findings=findings, would_help_cut_off=True)
         else:
             from ganger.whatif.submitted_remedies import with_remedies
 
             searches += 1
+            key = _same_findings_key(job)
             case = with_case_before_change(without, case)
             job = with_remedies(job, case, before=without.state, applied=applied, late=late)
+            refined[key] = job.findings
             if submission.dry_run.is_changed:  # a changed template was tested without that webhook
                 job = replace(
                     job, would_help=tuple(one for one in job.would_help if job.subject not in one.subjects)
                 )
             yield job
+
+
+def _same_findings_key(job: SubmittedJob) -> Hashable:
+    """Return a key that the jobs of one gang or tree share if the same was found for them."""
+    return job.root_group or job.subject, tuple(each.text for each in job.findings)
 
 
 def _has_unread_namespaces(state: State) -> bool:

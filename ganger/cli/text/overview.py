@@ -7,7 +7,6 @@ from rich.text import Text
 from ganger.cli.console import COLUMN_GAP, PIPE, Screen
 from ganger.cli.text.lines import TextLines, truncate_line
 from ganger.cli.text.tables import add_listing_table
-from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
@@ -16,7 +15,7 @@ from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 _MIN_CAUSE_WIDTH: Final = 40
 _LINES_OF_CAUSE: Final = 3
-"""A screen shows about so many lines of a cause. A pipe gets one."""
+"""A screen shows about so many lines of a cause. A pipe gets the whole cause in one line."""
 
 
 def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
@@ -37,12 +36,13 @@ def render_unstarted_jobs(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         left = page.width - sum(
             max(map(len, column)) + len(COLUMN_GAP) for column in zip(heads, *rows, strict=True)
         )
-        cause_width = max(left, _MIN_CAUSE_WIDTH) * (1 if screen.is_pipe else _LINES_OF_CAUSE)
+        cause_width = max(left, _MIN_CAUSE_WIDTH) * _LINES_OF_CAUSE
         for row, each in zip(rows, jobs.items, strict=True):
             cause = each.findings[0]
-            words = cause.text if len(cause.text) <= cause_width else cause.details
-            is_quote = cause.code == Code.SCHEDULING_REPORTED
-            row.append(words if is_quote and screen.is_pipe else truncate_line(words, cause_width))
+            if screen.is_pipe or len(cause.text) <= cause_width:
+                row.append(cause.text)
+            else:
+                row.append(truncate_line(cause.details, cause_width))
         page.add_blank_line()
         add_listing_table(page, (*heads, "CAUSE"), rows, align="<>><<~")
     if jobs.guessed_shares_note:

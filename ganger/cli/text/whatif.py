@@ -1,10 +1,7 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import groupby
-from operator import itemgetter
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 from rich.text import Text
@@ -12,10 +9,9 @@ from rich.text import Text
 from ganger.advising.unread_kinds import kubectl_get_advice_sentence
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
-from ganger.cli.text.short_answer import remedy_lines
+from ganger.cli.text.submitted_jobs import add_submitted_jobs, group_by_answer, overall_verdict_text
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import VerdictKind
-from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
@@ -35,7 +31,6 @@ from ganger.whatif.kueue_admissions import WorkloadOutcome
 from ganger.whatif.overall_result import effects_on_other_jobs, kueue_outcome_of
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
-from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat
 
 NO_JOB_MESSAGE = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 
@@ -50,8 +45,6 @@ _EFFECT_VERBS = {
     "unknown": ("may be affected", "may be affected"),
 }
 
-_MAX_REMEDIES: Final = 3
-
 
 def render_whatif(
     whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False, screen: Screen = PIPE
@@ -63,11 +56,12 @@ def render_whatif(
     page, result = TextLines(screen), effects_on_other_jobs(whole)
     if needs_job and not whole.submitted:
         page.add_line(NO_JOB_MESSAGE)
-    if len(whole.submitted) > 1:
-        page.add_line(_overall_verdict_text(whole.submitted))
-    for job in whole.submitted:
+    sections = group_by_answer(whole.submitted)
+    if len(sections) > 1:
+        page.add_line(overall_verdict_text(whole.submitted))
+    for jobs in sections:
         page.add_blank_line()
-        _add_submitted_job(page, job, _submitted_job_labelled_rows(job, whole))
+        add_submitted_jobs(page, jobs, _simulated_outcome_rows(jobs, whole))
     page.add_blank_line()
     if effects := _describe_effects_on_other_jobs(result):
         page.add_line(effects)
@@ -187,21 +181,22 @@ def _drain_notes(drain: DrainOutcome, found: WhatIf) -> Iterator[str]:
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
 
-def _submitted_job_labelled_rows(job: SubmittedJob, result: WhatIf) -> Iterator[tuple[str, Cell]]:
-    """Yield labelled facts on a submitted job: its admission by Kueue, and the outcome of its Pods."""
-    admission = kueue_outcome_of(job, result)
-    if admission is not None and admission.reserved:
-        yield "Kueue", f"it would have {_describe_reserved_quota(admission)}"
-    elif admission is not None and admission.reserved is False and not job.cause:
-        yield "Kueue", "it would wait for quota"
-    names = job.names
+def _simulated_outcome_rows(jobs: Sequence[SubmittedJob], result: WhatIf) -> Iterator[tuple[str, Cell]]:
+    """Yield labelled facts on jobs with one answer: the admission by Kueue, and the outcome of their Pods."""
+    for job in jobs:
+        admission = kueue_outcome_of(job, result)
+        if admission is not None and admission.reserved:
+            yield "Kueue", f"it would have {_describe_reserved_quota(admission)}"
+        elif admission is not None and admission.reserved is False and not job.cause:
+            yield "Kueue", "it would wait for quota"
+    names = {name for job in jobs for name in job.names}
     entities = names.union(*(each.entities for each in result.jobs if each.job in names))
-    if any(each.startswith(POD_GROUP) for each in job.listed_as):
-        entities -= {job.subject}  # a Pod that has joined a group counts there
+    # A Pod that has joined a group counts there.
+    entities -= {job.subject for job in jobs if any(each.startswith(POD_GROUP) for each in job.listed_as)}
     outcomes = [each.changed for each in result.differences if each.entity in entities and each.changed]
     # As for a Pod that is refused.
     outcomes = [each for each in outcomes if each.verdict != VerdictKind.DELETED]
-    if outcomes and job.starts is not None:
+    if outcomes and jobs[0].starts is not None:
         yield "Pods", _outcome_cell(outcomes[0]) if len(outcomes) == 1 else _pod_outcomes_cell(outcomes)
 
 
@@ -406,7 +401,7 @@ def _describe_gated_gang(gang: HeldOutcome) -> str:
 
 
 def summary_line(found: WhatIf) -> str:
-    verdict = _overall_verdict_text(found.submitted) if found.submitted else ""
+    verdict = overall_verdict_text(found.submitted) if found.submitted else ""
     return ". ".join(filter(None, (verdict, _describe_effects_on_other_jobs(effects_on_other_jobs(found)))))
 
 
@@ -467,50 +462,3 @@ def _shift_count_clauses(jobs: Sequence[JobDifference]) -> Iterator[str]:
 def _is_mainly_shifted(job: JobDifference) -> bool:
     """Return True if a job starts at another time, and neither gains nor loses Pods."""
     return job.effect in ("moves", "differs") and notable_shift_us(job) != 0
-
-
-def _overall_verdict_text(jobs: Sequence[SubmittedJob]) -> str:
-    """Return the headline on whether the submitted jobs would start. There must be at least one."""
-    if len(jobs) == 1:
-        return _job_verdict_text(jobs[0])
-    whole = f"of {len(jobs)} submitted jobs"
-    if stopped := sum(job.starts is False for job in jobs):
-        return f"{stopped} {whole} would not start"
-    if unknown := sum(job.starts is None for job in jobs):
-        return f"Cannot tell whether {unknown} {whole} would start"
-    return f"All {len(jobs)} submitted jobs would start"
-
-
-def _add_submitted_job(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str, Cell]]) -> None:
-    """Add a section on one submitted job: whether it would start, why not, and what would help."""
-    page.add_line(_job_verdict_text(job), hang=4)
-    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN and each.level == 1]
-    rows: list[tuple[str, Cell]] = [
-        ("Because", clause) for each in causes[:1] for clause in each.further_clauses
-    ]
-    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.further_clauses)]
-    rows += facts
-    rows += [("Warning", sentence) for sentence in job.warnings]
-    rows += [("Assumed", sentence) for sentence in job.assumed]
-    rows += [("Not checked", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
-    remedies = distinct_remedies(job.would_help)
-    shown = [each for each in remedies if each.level == 1][:_MAX_REMEDIES]
-    rows += [("Would help", line) for each in shown for line in remedy_lines(each, page.fact_width)]
-    if job.would_help_cut_off:
-        rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
-    rows += [("Note", note) for note in filter(None, [rival_jobs_caveat(shown)])]
-    rows += [("Note", failure) for failure in job.would_help_failures or ()]
-    if len(remedies) > len(shown):
-        rows.append(("More", f"-o json has all {len(remedies)} changes that would help"))
-    for label, lines in groupby(rows, itemgetter(0)):
-        for index, (_, line) in enumerate(lines):
-            page.add_labelled("" if index else label, line)
-
-
-def _job_verdict_text(job: SubmittedJob) -> str:
-    title = f"{job.kind} {job.namespace}/{job.name}"
-    if job.starts is None:
-        return f"Cannot tell whether {title} would start: {job.not_judged}"
-    if job.starts:
-        return f"{title} would start"
-    return f"{title} would not start{f': {job.cause}' if job.cause else ''}"

@@ -21,7 +21,13 @@ from ganger.domain.describing.figures import (
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, render_finding, render_warnings
+from ganger.domain.findings.shown import (
+    JobCounts,
+    ShownAdmission,
+    mark_repeats,
+    render_finding,
+    render_warnings,
+)
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import WaitSummary
@@ -141,7 +147,7 @@ def build_explanation(
         titles=concluded.titles or UNSET,
         started=concluded.started,
         outlook=concluded.outlook,
-        findings=tuple(render_finding(each, audience) for each in concluded.findings),
+        findings=mark_repeats(render_finding(each, audience) for each in concluded.findings),
         warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         stops=render_stops(concluded.stops.known, audience),
         was_interrupted=concluded.stops.was_interrupted or UNSET,

@@ -1,6 +1,6 @@
 """Applies the outlook to the findings: a job that waits gets its turn, and a stuck job its lasting cause."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -51,8 +51,10 @@ def with_outlook(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 
 def with_holders_of_shortages(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Return `findings` with the exact figures of each shortage, and with the jobs that use the capacity."""
-    if not (_is_detailed(case) and any(each.shortage for each in findings)):
+    if not any(each.shortage for each in findings):
         return findings
+    if not _is_detailed(case):
+        return [_with_daemons_counted(case, findings[0]), *findings[1:]]
     occupants = _occupants(case, findings, prospect_of(case, findings))
     return [with_holders(case, each, occupants) for each in findings]
 
@@ -106,15 +108,45 @@ def _occupants(case: Case, findings: Sequence[Finding], prospect: Prospect) -> O
 
 def _lasting_shortage(case: Case, findings: Sequence[Finding], on_copy: NodeShortage) -> NodeShortage:
     """Return the shortage that was found on the copy without running jobs, as it is seen from today."""
-    if _is_detailed(case):
+
+    def count_on_copy() -> NodeShortage | None:
         later = case_after_other_jobs(case, findings)
-        horizons = (Horizon.IF_EMPTY, Horizon.AT_BEST)
-        if shortage := find_shortage(later, horizons, Occupants(case, later.state)):
-            return shortage
+        occupants = Occupants(case, later.state, names_holders=_is_detailed(case))
+        return find_shortage(later, (Horizon.IF_EMPTY, Horizon.AT_BEST), occupants)
+
+    if _needs_recount(case, on_copy) and (shortage := _recount(case, on_copy, count_on_copy)):
+        return shortage
     if on_copy.horizon is Horizon.IF_EMPTY:
         return on_copy
     rows = (replace(row, room={Horizon.AT_BEST: row.room[Horizon.NOW]}) for row in on_copy.rows)
     return replace(on_copy, horizon=Horizon.AT_BEST, rows=tuple(rows))
+
+
+def _needs_recount(case: Case, rough: NodeShortage) -> bool:
+    """Whether the shown figures can change: a check counts DaemonSets as services, and domains can tie."""
+    if case.shared is not None and case.shared.for_headlines:
+        return False
+    return _is_detailed(case) or bool(rough.topology or case.daemon_pods)
+
+
+def _with_daemons_counted(case: Case, finding: Finding) -> Finding:
+    """Return a lack of room on empty nodes with the figures of the detailed answer."""
+    rough = finding.shortage
+    if not isinstance(rough, NodeShortage) or rough.horizon is not Horizon.IF_EMPTY:
+        return finding
+    if not (finding.stage is Stage.SCHEDULING and _needs_recount(case, rough)):
+        return finding
+    exact = _recount(case, rough, lambda: find_shortage(case, [Horizon.IF_EMPTY], Occupants(case)))
+    return finding if exact is None else finding.with_shortage(exact)
+
+
+def _recount(case: Case, rough: object, count: Callable[[], NodeShortage | None]) -> NodeShortage | None:
+    """Return `count()`, once for all equal jobs of a list, which share `rough`."""
+    if case.shared is None:
+        return count()
+    # The entry keeps `rough` alive, so that no other object gets its id.
+    _, exact = case.cached_for_all_jobs(lambda _: (rough, count()), (_recount, id(rough)))
+    return exact
 
 
 def _with_services_apart(case: Case, shortage: QuotaShortage) -> QuotaShortage:
@@ -123,8 +155,13 @@ def _with_services_apart(case: Case, shortage: QuotaShortage) -> QuotaShortage:
 
 def _with_lasting_domain(case: Case, findings: Sequence[Finding], today: Finding) -> Finding:
     """Return Kueue's lack of a topology domain with the figures that hold after running jobs have ended."""
-    later = case_after_other_jobs(case, findings)
-    shortage = find_kueue_domain_shortage(later, Horizon.AT_BEST, Occupants(case, later.state))
+
+    def count_on_copy() -> NodeShortage | None:
+        later = case_after_other_jobs(case, findings)
+        occupants = Occupants(case, later.state, names_holders=_is_detailed(case))
+        return find_kueue_domain_shortage(later, Horizon.AT_BEST, occupants)
+
+    shortage = _recount(case, today.shortage, count_on_copy)
     return today if shortage is None else today.with_shortage(shortage)
 
 

@@ -12,7 +12,7 @@ from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook
 from ganger.domain.findings.phrase import Audience, Ref, always_visible
-from ganger.domain.findings.shown import JobCounts, render_finding
+from ganger.domain.findings.shown import JobCounts, mark_repeats, render_finding
 from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import LATEST, rfc3339_micro
@@ -176,7 +176,7 @@ def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[st
         waiting_since=rfc3339_micro(since) if since else None,
         job=job_pod_counts(case),
         started=has_started(case, findings),
-        findings=tuple(render_finding(each, audience) for each in findings),
+        findings=mark_repeats(render_finding(each, audience) for each in findings),
         outlook=prospect.outlook,
         object=_object_to_ask_about(case),
         may_have_run=_may_have_run(case) or UNSET,

@@ -29,12 +29,13 @@ _MAX_COMBINED_PODS: Final = 6
 class Occupants(NamedTuple):
     """The Pods on the nodes of `case`. On the copy `later`, the jobs have ended that are known to end.
 
-    `awaited` are the jobs that the answer advises to wait for.
+    `awaited` are the jobs that the answer advises to wait for. Without `names_holders`, only figures count.
     """
 
     case: Case
     later: State | None = None
     awaited: Collection[Ref] = ()
+    names_holders: bool = True
 
     @property
     def daemons(self) -> list[Pod]:
@@ -55,7 +56,7 @@ def find_holders(
     occupants: Occupants, capacity: NodeCapacity, need: Need, row: ShortageRow, horizon: Horizon
 ) -> tuple[Holder, ...]:
     """Return the holders of a row: first the awaited jobs, then by amount, and last the jobs that stay."""
-    if horizon is Horizon.IF_EMPTY:
+    if horizon is Horizon.IF_EMPTY or not occupants.names_holders:
         return ()
     case = occupants.case
     # A job beside a service is no holder if the service alone keeps the Pods off that node.

@@ -9,12 +9,13 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Fix, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.findings.shortage import Horizon
+from ganger.domain.findings.shortage import Horizon, NodeShortage
 from ganger.domain.kube.wording import compress_names, count_noun, first_few
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.why.case.case import Case
+from ganger.why.case.equal_jobs import representative_case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.check import Check
@@ -94,11 +95,20 @@ def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: 
     )
 
 
+def _domain_shortage(queued: QueuedWorkload) -> NodeShortage | None:
+    """Count the room on the nodes. That needs a copy of the cluster, so the equal jobs of a list share it."""
+    case, workload = queued.case, queued.workload
+    is_listed = case.shared is not None and not case.shared.for_headlines and case.forked_at is None
+    if not (is_listed or queued.should_search_remedies):
+        return None
+    alike = _domain_shortage, workload.queue, repr(workload.pod_sets)
+    return representative_case(case).cached(lambda _: find_kueue_domain_shortage(case, Horizon.NOW), alike)
+
+
 def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
     from ganger.why.checks.queue.kueue.closed_nodes import closed_node_clauses_and_remedy
 
-    # The count on the nodes needs a copy of the cluster, which is too slow for a list of all jobs.
-    shortage = find_kueue_domain_shortage(queued.case, Horizon.NOW) if queued.should_search_remedies else None
+    shortage = _domain_shortage(queued)
     clauses: list[Phrase] = []
     remedies: list[Remedy] = []
     for index, (pods, flavor, domains) in enumerate(queued.pod_sets_without_domain):

@@ -1,0 +1,42 @@
+"""`whatif` on a saved cluster: with another policy, and with a fault of ganger."""
+
+import pytest
+
+from ganger.cli.main import run
+from ganger.domain.log.events import PodDeleted
+from ganger.whatif import whatif
+from ganger.why.counterfactuals import search_budget
+from ganger.why.trial.trial import Trial
+from support.paths import DATA, REPO
+
+COPIES = DATA / "copies"
+BLOCKED = "whatif", "-f", str(COPIES / "cause-twice-job.json"), "--from", str(COPIES / "cause-twice.json.gz")
+IMPOSSIBLE = [PodDeleted(key="asr/absent", uid="absent")]
+pytestmark = pytest.mark.slow
+
+
+def test_config_applies_the_policy_gpu(ganger):
+    question = "whatif", "-f", str(COPIES / "urgent.json"), "--from", str(COPIES / "victims-137.json.gz")
+    assert "long-0 ends" in ganger(*question).out
+    configured = ganger(*question, "--config", str(REPO / "examples/policy-gpu.yaml")).out
+    assert "scratch ends" in configured
+    assert "long-0" not in configured
+
+
+def test_impossible_event_in_a_search_is_shown_as_a_fault_of_ganger(ganger, monkeypatch):
+    monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (Exception,))
+    monkeypatch.setattr(Trial, "run", lambda trial, *_: trial.apply_events(IMPOSSIBLE))
+    result = ganger(*BLOCKED)
+    assert result.code == 1
+    assert "failed with SimulationError, which is a fault of ganger" in result.unwrapped
+
+
+def test_impossible_event_in_a_fork_does_not_blame_the_file(monkeypatch, capsys):
+    monkeypatch.delenv("GANGER_TRACEBACK", raising=False)
+    monkeypatch.setattr(
+        whatif, "count_succeeded_members", lambda fork: fork.cluster.append(IMPOSSIBLE, actor="user")
+    )
+    assert run(BLOCKED) == 2
+    error = capsys.readouterr().err
+    assert "a bug in ganger" in error
+    assert "cause-twice" not in error
