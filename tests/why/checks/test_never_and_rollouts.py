@@ -57,7 +57,7 @@ def member_of(name):
             [4, 4],
             True,
             "stuck",
-            "it needs 2 nodes with 4 cpu in one rack; the best rack, 1, has 1",
+            "it needs 2 nodes with 4 cpu in one rack; the best rack, 2, has 1",
             id="more than any rack",
         ),
         pytest.param(
