@@ -30,6 +30,7 @@ from ganger.why.case.job_edits import follow_up_step_clause
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.question import findings_with_remedies
+from ganger.why.remedies.proving import RemedyResults
 
 _MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _TEMPLATE_KINDS: Final = (Fix.CHANGE_TEMPLATE, Fix.USE_OTHER_NODES)
@@ -49,9 +50,12 @@ def with_remedies(
     case = with_ample_extender_resources(case)
     search = findings_with_remedies(case, SearchBudget(None, late), all_pods=True)
     remedies = search.remedies
+    failures = search.failures
     created = {ref for ref, change in applied.items() if change == "created"}
     if Ref.parse(job.subject) in created:
-        remedies += _remedies_ignoring_bound_pods(case, {each.kind for each in remedies}, late)
+        anew = _search_ignoring_bound_pods(case, late)
+        remedies += _further_changes_of_job(case.ref, anew.remedies, {each.kind for each in remedies})
+        failures += tuple(each for each in anew.failures if each not in failures)
         created.update(_fork_only_objects(case.job, before))
         remedies = [_adapt_to_unsubmitted_job(case, each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
@@ -65,24 +69,23 @@ def with_remedies(
         outlook=prospect_of(case, search.findings).outlook if search.findings else UNSET,
         would_help=render_remedies(shown, Audience(job.namespace)),
         would_help_cut_off=bool(search.not_tried),
-        would_help_failures=search.failures or UNSET,
+        would_help_failures=failures or UNSET,
     )
 
 
-def _remedies_ignoring_bound_pods(
-    case: Case, known_kinds: Collection[RemedyKind], late: Callable[[], bool]
-) -> list[Remedy]:
-    """Return extra remedies for a new job, found as if the fork had not yet created any of its Pods."""
+def _search_ignoring_bound_pods(case: Case, late: Callable[[], bool]) -> RemedyResults:
+    """Search for remedies for a new job, as if the fork had not yet bound any of its Pods."""
     declared = case.job.parts[0].declared if case.job.parts else None
     if declared is None or not case.job.bound:
-        return []
+        return RemedyResults([])
     if (anew := case.after_edits([SubmitAgain(declared.name, case.ref.key)])) is None:
-        return []
-    found = findings_with_remedies(anew, SearchBudget(None, late), all_pods=True).remedies
+        return RemedyResults([])
+    return findings_with_remedies(anew, SearchBudget(None, late), all_pods=True)
+
+
+def _further_changes_of_job(job: Ref, found: Sequence[Remedy], known: Collection[RemedyKind]) -> list[Remedy]:
     return [
-        one
-        for one in found
-        if one.edits and one.kind not in known_kinds and one.subjects == (case.ref.subject,)
+        each for each in found if each.edits and each.kind not in known and each.subjects == (job.subject,)
     ]
 
 
