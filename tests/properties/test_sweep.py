@@ -28,7 +28,7 @@ from support.suite.rounds import SIZE
 SAMPLE = (
     SavedInput(DATA / "copies/waiting-gang.json.gz"),
     SavedInput(DATA / "saved_clusters/gangs/kai-dra-over-limit.json.gz"),
-    SavedInput(DATA / "pruning/restarted-job.jsonl"),
+    SavedInput(DATA / "releases/c5d04ca0/window.jsonl.zst"),
 )
 ABOUT_CLUSTER = (
     "why -A",

@@ -321,8 +321,8 @@ class Explanation(Brief, frozen=True, kw_only=True):
     plugin_error: str | UnsetType = UNSET
     """Why a plugin of another package cannot be used, so that no change can be tested. Otherwise left out."""
     not_repeated: str | UnsetType = UNSET
-    """Says that other rules made the attempt, so that the details for which ganger must repeat it are
-    missing. Otherwise left out."""
+    """Says why ganger cannot repeat the attempt for its details: other rules made it, or the log begins
+    later. Left out if ganger can."""
     bound: tuple[OnNode, ...] = ()
     """The Pods of the object that are on nodes, by node. For a node, its Pods."""
     since: str | None = None

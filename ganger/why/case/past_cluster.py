@@ -1,7 +1,8 @@
 """Reads from the log what an explanation of placement needs in addition to the State."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from itertools import takewhile
 from typing import Final
 
@@ -59,20 +60,29 @@ _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not co
 def with_replayed_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
     """Return the analysis with details from a replay of its logged attempt, as the detail level needs."""
     if analysis.attempt is not None and (level > 1 or (level == 1 and is_attempt_worth_replaying(analysis))):
-        again = _prepare_repeated_attempt(cluster, analysis.attempt.position)
-        same = _repeat_matches_log(cluster, again)
-        analysis = (
-            add_repeated_details(analysis, again, level)
-            if same
-            else with_replay_mismatch_note(analysis, again)
-        )
+        add_details = partial(add_repeated_details, level=level)
+        analysis = _with_repeated_attempt(cluster, analysis, analysis.attempt.position, add_details)
     if analysis.evicted is not None and level > 1:
-        again = _prepare_repeated_attempt(cluster, analysis.evicted.attempt_position)
-        same = _repeat_matches_log(cluster, again)
-        analysis = (
-            with_eviction_details(analysis, again) if same else with_replay_mismatch_note(analysis, again)
-        )
+        position = analysis.evicted.attempt_position
+        analysis = _with_repeated_attempt(cluster, analysis, position, with_eviction_details)
     return analysis
+
+
+def _with_repeated_attempt(
+    cluster: Cluster,
+    analysis: Analysis,
+    position: int,
+    add_details: Callable[[Analysis, RepeatedAttempt], Analysis],
+) -> Analysis:
+    """Add the details of the attempt at `position`, or a note that says why it cannot be repeated."""
+    try:
+        again = _prepare_repeated_attempt(cluster, position)
+    except Expired:
+        note = f"the log begins too late to repeat the attempt at position {position}"
+        return replace(analysis, not_repeated=f"{note}; only what the log says is shown")
+    if _repeat_matches_log(cluster, again):
+        return add_details(analysis, again)
+    return with_replay_mismatch_note(analysis, again)
 
 
 def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:

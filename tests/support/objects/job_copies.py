@@ -45,15 +45,29 @@ def _as_written(manifest: Manifest, names: Collection[str]) -> Manifest:
     spec.pop("priority", None)
     if manifest["kind"] == "Job":
         spec.pop("selector", None)
+    elif manifest["apiVersion"] == "apps/v1" and "selector" not in spec:
+        labels = {"app": metadata["name"]}
+        spec["selector"] = {"matchLabels": labels}
+        spec["template"] = spec.get("template", {}) | {"metadata": {"labels": labels}}
     written = {"apiVersion": manifest["apiVersion"], "kind": manifest["kind"], "metadata": metadata}
-    return _with_copied_groups(written | {"spec": spec}, names)
+    return _adapt_to_copy(written | {"spec": spec}, names)
 
 
-def _with_copied_groups(value: Any, names: Collection[str], key: str = "") -> Any:
+def _adapt_to_copy(value: Any, names: Collection[str], key: str = "") -> Any:
     """Return `value` with the new names of its groups, and without what the cluster has generated."""
     if isinstance(value, dict):
         kept = (each for each in value if not each.endswith(_GENERATED))
-        return {each: _with_copied_groups(value[each], names, each) for each in kept}
+        return {each: _adapt_to_copy(value[each], names, each) for each in kept}
+    if key in ("containers", "initContainers") and value:
+        return [_as_valid_container(each, f"{key.lower()}-{number}") for number, each in enumerate(value)]
     if isinstance(value, list):
-        return [_with_copied_groups(each, names) for each in value]
+        return [_adapt_to_copy(each, names) for each in value]
     return f"{value}-copy" if "group" in key.lower() and value in names else value
+
+
+def _as_valid_container(container: Manifest, name: str) -> Manifest:
+    """Add the required fields that a log does not keep."""
+    resources = container.get("resources") or {}
+    devices = {each: amount for each, amount in (resources.get("requests") or {}).items() if "/" in each}
+    limits = devices | (resources.get("limits") or {})
+    return {"name": name, "image": "app:1", **container, "resources": resources | {"limits": limits}}
