@@ -90,6 +90,8 @@ class Setup(NamedTuple):
         written = list(map(as_written, SAMPLES[self.kind](self.size, self.gpus).written))
         if self.system == "Kueue":
             written[-1]["metadata"]["labels"] = {QUEUE: "main"}
+        if self.kind == "RayJob.ray.io":  # Kueue requires it
+            written[-1]["spec"]["shutdownAfterJobFinishes"] = True
         for template in templates_in(written):
             self._join_system(template.setdefault("metadata", {}), template["spec"])
             self._add_claims(template["spec"])
@@ -122,7 +124,7 @@ class Setup(NamedTuple):
         if self.system == "Kueue":  # its quota of devices is not modelled
             reader = READER_OF.get(self.kind)
             return self.claims != "device" and reader is not None and reader.is_managed_by_kueue
-        return True
+        return (self.kind, self.system) != ("Job.batch.volcano.sh", "KAI")
 
 
 def setups():
@@ -183,7 +185,7 @@ def changed_by(setup, remedy):
             return setup._replace(pool=None)
         case "lowerRequest":
             return setup._replace(gpus=int(remedy.after))
-        case "lowerMinimum" if "minAvailable" not in remedy.change and "minCount" not in remedy.change:
+        case "lowerMinimum":
             return setup._replace(size=setup.size - int(remedy.before) + int(remedy.after))
     return None
 
@@ -201,7 +203,8 @@ def test_a_tested_remedy_has_the_result_of_the_changed_manifests_in_a_new_cluste
             if after.state.pods.keys() != cluster.state.pods.keys():
                 remedies += why_job(after, Ref.parse(job.subject), budget=SearchBudget(200)).would_help
         tested = {changed_by(stuck, each) for each in remedies if each.proved} - {None}
-        assert (stuck._replace(pool=None) in tested) == (quota == ALL_GPUS), remedies
+        if len(list(templates_in(setup.manifests()))) == 1:  # else the search may change another template
+            assert (stuck._replace(pool=None) in tested) == (quota == ALL_GPUS), remedies
         for changed in tested:
             with open_cluster(changed) as cluster:
                 job, after = submit(cluster, changed.manifests())

@@ -17,12 +17,12 @@ from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_group_ref
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.counterfactuals.deletions import deletion_remedy
+from ganger.why.trial.edited_jobs import can_edit_template_labels
 
 _SIZE_FIELDS: Final = ("parallelism", "replicas")
 """The fields beside a template that give the number of its Pods."""
@@ -101,7 +101,7 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
         return None
 
     changes = _lowered_size_fields(smaller) | labels
-    changes_fixed_template = bool(labels) and not _can_edit_template_labels(top)
+    changes_fixed_template = bool(labels) and not can_edit_template_labels(top)
     step = follow_up_step_clause(case, is_template=changes_fixed_template)
     needs_new_job = changes_fixed_template and bool(step) and not top.reader.in_the_way
     can_patch = not (needs_new_job or top.reader.keeps_its_size)
@@ -251,15 +251,6 @@ def _role_label_minimum(role: PodRole) -> int:
     """Return the `min-available` label of the role's Pod template; 0 if it has none."""
     labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
     return parse_gang_minimum(str(labels.get(GANG_MINIMUM))) or 0
-
-
-def _can_edit_template_labels(top: JobPart) -> bool:
-    """Return True for a Job that is suspended and has no start time: only then can its labels change."""
-    if top.declared is not BatchJobReader.declared or top.manifest is None:
-        return False
-    return bool(top.manifest["spec"].get("suspend")) and not (top.manifest.get("status") or {}).get(
-        "startTime"
-    )
 
 
 def _minimum_despite_shrinking(case: Case, top: JobPart) -> int:

@@ -185,9 +185,7 @@ def jobs_required_by_affinity(case: Case) -> list[Ref]:
 def _end_running_jobs(case: Case, spared: Collection[Ref], scheduler: str) -> LaterCopy:
     state, trial = case.state, case.trial().with_published_policy(scheduler)
     leaving = (pod for pod in state.bound_pods() if pod.deletion is not None)
-    trial.apply_events(
-        pod_deleted_event(pod) for pod in leaving if not is_termination_overdue(state, pod, case.now)
-    )
+    trial.remove_pods(pod for pod in leaving if not is_termination_overdue(state, pod, case.now))
     others = [case.for_other_job(job) for job in users_of_nodes(case).ending if job not in spared]
     _end_pods(trial, (pod for other in others if _has_pods_to_come(other) for pod in other.job.bound))
     _end_jobs(trial, [other for other in others if not _has_pods_to_come(other)])

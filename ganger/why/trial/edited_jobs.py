@@ -22,7 +22,8 @@ from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.manifests import ManifestSection
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, read_job_facts
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.domain.workloads.jobs.reader import JobFacts, JobPart, JobReader
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.trial.job_removal import (
     JobObjects,
@@ -30,6 +31,7 @@ from ganger.why.trial.job_removal import (
     is_implied_by_pods,
     objects_of_job,
     removal_events,
+    source_objects_of,
 )
 
 
@@ -40,15 +42,18 @@ class EditedJob:
         self._manifests_at = manifests_at
         self._reader = reader
         self._job = job
+        self._base = state  # its queues are parsed already
         self._objects = objects_of_job(state, manifests_at, job)
         self._before = self._facts_in(state)
-        self._is_workload_predictable = _can_predict_workload(state, job)
 
     def needs_new_submission(self, state: State) -> bool:
         """Return whether the edits have changed a template that the job's controller does not replace."""
         if self._reader.rolls_out or self._reader.repeats:
             return False
-        return _templates_of(self._facts_in(state)) != _templates_of(self._before)
+        old, new = _templates_of(self._before), _templates_of(self._facts_in(state))
+        if can_edit_template_labels(self._job.parts[0]):
+            return list(map(_without_labels, old)) != list(map(_without_labels, new))
+        return old != new
 
     def events_of_update(self, state: State) -> list[Payload]:
         """Return what the job's controller does after an edit in place."""
@@ -124,7 +129,7 @@ class EditedJob:
         if not group.foreign:
             return not uses_spec_scheduling(self._manifest_in(state))
         if gang_system_of(manifest) == "Kueue":
-            return not self._is_workload_predictable
+            return _has_admission_checks(state, group) or not _can_predict_workload(self._base, self._job)
         return not is_implied_by_pods(manifest) and _schedulers_of(facts) == _schedulers_of(self._before)
 
     def _are_pieces_of_one_gang(self, groups: Sequence[Group]) -> bool:
@@ -163,6 +168,25 @@ class EditedJob:
             yield PodGroupUpdated(key=group.key, object=Raw(canonical_json(manifest)))
 
 
+def can_edit_template_labels(top: JobPart) -> bool:
+    """Return True for a Job that is suspended and has no start time: only then can its labels change."""
+    if top.declared is not BatchJobReader.declared or top.manifest is None:
+        return False
+    return bool(top.manifest["spec"].get("suspend")) and not (top.manifest.get("status") or {}).get(
+        "startTime"
+    )
+
+
+def _without_labels(template: Mapping[str, Any]) -> Manifest:
+    return {**template, "metadata": {**(template.get("metadata") or {}), "labels": {}}}
+
+
+def _has_admission_checks(state: State, group: Group) -> bool:
+    """Return whether other controllers judge a Workload. Only their answers to the old Workload are known."""
+    statuses = (workload.manifest.get("status") or {} for _, workload in source_objects_of(state, group))
+    return any(each.get("admissionChecks") for each in statuses)
+
+
 def _can_predict_workload(state: State, job: JobView) -> bool:
     """Return whether the model of Kueue could judge the job if it were new, and had no Workload."""
     if not state.read_objects.get(CLUSTER_QUEUE.name):
@@ -182,9 +206,11 @@ def _templates_of(facts: JobFacts) -> list[Mapping[str, Any]]:
 
 
 def _schedulers_of(facts: JobFacts) -> set[str]:
-    return {ManifestSection(each).at("spec").text("schedulerName") for each in _templates_of(facts)}
+    return {
+        str(ManifestSection(each).at("spec").fields.get("schedulerName")) for each in _templates_of(facts)
+    }
 
 
 def _required_levels(facts: JobFacts) -> set[str]:
     annotations = (ManifestSection(each).at("metadata", "annotations") for each in _templates_of(facts))
-    return {each.text(REQUIRED_TOPOLOGY) for each in annotations} - {""}
+    return {str(each.fields.get(REQUIRED_TOPOLOGY, "")) for each in annotations} - {""}

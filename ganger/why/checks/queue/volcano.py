@@ -171,7 +171,8 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
     """Return the gang with `minResources` lowered to what its Pods request, if a what-if changed the job."""
     job, before = case.job, (case.original or case).job
     is_same = (job.missing, job.needed) == (before.missing, before.needed) and not case.is_job_edited
-    if job.bound or is_same:
+    is_of_user = case.is_job_edited and gang.job.startswith("PodGroup/")  # no controller rewrites it
+    if job.bound or is_same or is_of_user:
         return gang
     from ganger.why.case.planned_pods import plan_job_with_all_pods
 
