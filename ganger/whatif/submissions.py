@@ -131,6 +131,8 @@ class Submission(NamedTuple):
             and each.stage in stages
             and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]
+        if not late and any(each.code == Code.SCHEDULING_MINIMUM for each in self.findings):
+            late = [each for each in found if each.leaves_placement_open]  # the other members came later
         return False, [*lasting, *late] if late else self.findings
 
     def final_result(self, fork: Fork, *, complete: bool) -> SubmittedJob:

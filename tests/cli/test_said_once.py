@@ -47,6 +47,12 @@ def test_whatif_answers_once_for_a_tree_with_more_jobs_than_searches(ganger, tmp
     assert "Pod default/alone would start" in said
 
 
+def test_first_member_of_a_submitted_gang_does_not_miss_the_later_members(ganger, tmp_path):
+    change = saved(tmp_path / "change.json", [group("g", 2), pod("a", group="g"), pod("b", group="g")])
+    said = words_of(ganger("whatif", "-f", change, "--from", saved(tmp_path / "pods.json", [pod("old")])))
+    assert said.startswith("Cannot tell whether 2 Pods of PodGroup default/g would start: no Node was read")
+
+
 @pytest.mark.parametrize("size", [1, 2])
 def test_list_counts_daemon_sets_as_why_does_and_a_pipe_gets_the_whole_cause(ganger, tmp_path, size):
     metadata = {"name": "agent", "namespace": "default", "uid": "agent"}
