@@ -19,6 +19,7 @@ from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.job_view import JobView, root_group_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy_events
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -337,7 +338,10 @@ def _apply_configured_policy(fork: Fork) -> None:
     state = fork.state
     if state.observed is None or state.schedules or state.config.gpu is None:
         return
-    names = {*state.config.scheduler_names, *(pod.spec.scheduler for pod in state.pods.values())}
+    names = {pod.spec.scheduler for pod in state.pods.values()}
+    # For the Pods that do not exist yet.
+    names.update(state.config.with_implied_names().scheduler_names)
+    names.update(name for system in ADAPTERS if system.schedules for name in system.schedulers)
     fork.cluster.append(state.observed.scheduler_change_events(tuple(sorted(names))), actor=USER)
 
 

@@ -23,6 +23,11 @@ def test_config_applies_the_policy_gpu(ganger):
     assert "long-0" not in configured
 
 
+def test_config_does_not_affect_a_gang_that_volcano_keeps_without_pods(ganger):
+    cluster, config = REPO / "examples/clusters/volcano.json", REPO / "examples/policy-gpu.yaml"
+    assert ganger("whatif", "--from", str(cluster), "--config", str(config)).code == 0
+
+
 def test_impossible_event_in_a_search_is_shown_as_a_fault_of_ganger(ganger, monkeypatch):
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (Exception,))
     monkeypatch.setattr(Trial, "run", lambda trial, *_: trial.apply_events(IMPOSSIBLE))
