@@ -52,11 +52,7 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import nearest_name
 from ganger.history.excerpt import Excerpt, ExcerptBound
-from ganger.history.history import (
-    HistoryEntry,
-    stored_events_of,
-    to_history_entries,
-)
+from ganger.history.history import HistoryEntry, stored_events_of, to_history_entries
 from ganger.history.job_progress import PodSetProgress, count_pods_by_last_phase, pod_set_progress_of
 from ganger.history.lookup.find import with_date_of_cut
 from ganger.history.lookup.named_jobs import JobFinder

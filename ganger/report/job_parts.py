@@ -18,10 +18,7 @@ from ganger.domain.state.stored_manifests import parse_pod_template_spec
 from ganger.domain.workloads.creation.template_defaults import with_admission_defaults
 from ganger.domain.workloads.jobs.owners import OwnerMetadata
 from ganger.domain.workloads.jobs.reader import JobReader
-from ganger.domain.workloads.lives.demand import (
-    PARSE_ERRORS,
-    PartLife,
-)
+from ganger.domain.workloads.lives.demand import PARSE_ERRORS, PartLife
 from ganger.domain.workloads.lives.pod_life import SeenTime
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPodSpec

@@ -19,13 +19,7 @@ from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.lives.demand import (
-    Demand,
-    demand_of,
-    reported_end,
-    reported_start,
-    with_demand,
-)
+from ganger.domain.workloads.lives.demand import Demand, demand_of, reported_end, reported_start, with_demand
 from ganger.domain.workloads.lives.pod_life import LifeStage, PodLife
 from ganger.domain.workloads.lives.runs import ONE_POD_IS_ENOUGH, JobLife, are_first_pods, job_life
 from ganger.report.job_parts import TrackedPart

@@ -18,10 +18,7 @@ from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import OwnerMetadata, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.lives.demand import (
-    PARSE_ERRORS,
-    QUEUED_KINDS,
-)
+from ganger.domain.workloads.lives.demand import PARSE_ERRORS, QUEUED_KINDS
 from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex

@@ -20,9 +20,7 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.disk_affinity import (
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (
     SCALE_UP_TIMEOUT_US,

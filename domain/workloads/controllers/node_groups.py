@@ -21,9 +21,7 @@ from ganger.domain.kube.taints import format_taint, is_taint_tolerated
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
-from ganger.domain.workloads.controllers.disk_affinity import (
-    shape_without_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import shape_without_disks
 from ganger.domain.workloads.controllers.node_pools import allows_zone
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.autoscaler_status import NodeGroup, autoscaler_status

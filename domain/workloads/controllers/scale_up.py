@@ -15,9 +15,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.disk_affinity import (
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import (
     NodePool,

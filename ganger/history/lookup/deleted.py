@@ -9,13 +9,7 @@ from msgspec.json import decode
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import (
-    Event,
-    ObjectGone,
-    ObjectObserved,
-    PodAdded,
-    PodDeleted,
-)
+from ganger.domain.log.events import Event, ObjectGone, ObjectObserved, PodAdded, PodDeleted
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.lives.pod_life import LifeStage

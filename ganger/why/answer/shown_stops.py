@@ -5,11 +5,7 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.describing.stop_words import (
-    count_by_cause,
-    describe_stop,
-    describe_stop_counts,
-)
+from ganger.domain.describing.stop_words import count_by_cause, describe_stop, describe_stop_counts
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience

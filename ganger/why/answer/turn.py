@@ -20,11 +20,7 @@ from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import latest_end_of
-from ganger.why.outlook.competing_jobs import (
-    CompetingJobs,
-    competing_jobs_for,
-    scarcest_resource,
-)
+from ganger.why.outlook.competing_jobs import CompetingJobs, competing_jobs_for, scarcest_resource
 
 WAITS_ITS_TURN: Final = "waits its turn"
 

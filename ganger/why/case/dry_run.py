@@ -11,9 +11,7 @@ from ganger.advising.not_judged import (
     find_unmatched_topology_key,
     unmodelled_gang_fields,
 )
-from ganger.advising.scheduler_verdicts import (
-    refusal_messages,
-)
+from ganger.advising.scheduler_verdicts import refusal_messages
 from ganger.advising.unread_objects import find_unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.profile import GANGER_SCHEDULER

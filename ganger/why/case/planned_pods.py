@@ -31,9 +31,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.case.scheduling_unit import SchedulingState
-from ganger.why.trial.admitted_gangs import (
-    QueueAdditions,
-)
+from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.job_submission import JobController, gang_declared_by_job
 from ganger.why.trial.trial import Trial
 

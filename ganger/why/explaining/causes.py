@@ -19,15 +19,9 @@ from ganger.domain.state.group_forest import ParentChain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.nearly_suitable import (
-    first_waiting_pod,
-    suitability_for_pod,
-)
+from ganger.why.explaining.misfits.nearly_suitable import first_waiting_pod, suitability_for_pod
 from ganger.why.explaining.misfits.volumes import reasons_about_place_of_disks
-from ganger.why.explaining.misfits.why_none_fits import (
-    WhyNoneFits,
-    explain_why_none_fits,
-)
+from ganger.why.explaining.misfits.why_none_fits import WhyNoneFits, explain_why_none_fits
 from ganger.why.explaining.question import Question
 from ganger.why.explaining.recorded_attempt import (
     FindingsByGroup,

@@ -25,12 +25,7 @@ from ganger.why.counterfactuals.goal import start_goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
 from ganger.why.counterfactuals.trials import TrialResult
-from ganger.why.counterfactuals.would_help import (
-    Finder,
-    HelpfulChanges,
-    find_helpful_changes,
-    waiting_entity,
-)
+from ganger.why.counterfactuals.would_help import Finder, HelpfulChanges, find_helpful_changes, waiting_entity
 from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 from ganger.why.trial.setbacks import relies_on_node_recovery
 from ganger.why.trial.trial import Trial, budget_interrupts_cel

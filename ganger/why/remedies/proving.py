@@ -15,14 +15,7 @@ from ganger.advising.unread_objects import find_unread_nodes
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.changes import Blame
 from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
-from ganger.domain.findings.finding import (
-    Effect,
-    Finding,
-    Fix,
-    Outlook,
-    Remedy,
-    Stage,
-)
+from ganger.domain.findings.finding import Effect, Finding, Fix, Outlook, Remedy, Stage
 from ganger.domain.findings.harm import ranked_remedies
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.findings.remedy_kinds import FEWER_MEMBERS_KINDS, Harm

@@ -21,11 +21,7 @@ from ganger.domain.findings.edits import (
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named, not_found_error
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
-    ObjectGone,
-    ObjectObserved,
-    Payload,
-)
+from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.owner_lookup import ManifestsAt
@@ -75,6 +71,8 @@ def apply_edit(batch: "Batch", edit: Edit, *, at_once: bool = False) -> list[Edi
             for deletion in deletions:
                 apply_edit(batch, deletion, at_once=at_once)
             return [*deletions, *(_rewrite_and_apply(batch, manifest, rewrite) for manifest in made)]
+        case SubmitAgain(kind):
+            raise TypeError(f"{kind} is no job, so it cannot be submitted again")
     return [edit]
 
 

@@ -16,13 +16,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.log.events import (
-    ObjectObserved,
-    Payload,
-    PodAdded,
-    PodDeleted,
-    PodUpdated,
-)
+from ganger.domain.log.events import ObjectObserved, Payload, PodAdded, PodDeleted, PodUpdated
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.template_defaults import template_as_created

@@ -20,15 +20,7 @@ from ganger.domain.findings.edits import (
 )
 from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.events import (
-    Event,
-    Payload,
-    PodAdded,
-    PodAssumed,
-    PodBound,
-    PodEvicted,
-    PodUpdated,
-)
+from ganger.domain.log.events import Event, Payload, PodAdded, PodAssumed, PodBound, PodEvicted, PodUpdated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import next_policy_deadline

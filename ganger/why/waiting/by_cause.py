@@ -34,12 +34,7 @@ from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.started import has_started, is_obviously_running
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import (
-    ManyJobs,
-    gpu_demand_of,
-    is_counted_by_its_jobs,
-    wait_start_of,
-)
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs, wait_start_of
 from ganger.worker.cluster import Cluster
 
 RECHECK_INTERVAL_US: Final = 60 * SECOND

@@ -40,12 +40,7 @@ from ganger.why.case.failed_pods import has_failed_part
 from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
 from ganger.why.outlook.prospect import prospect_of
 from ganger.why.waiting.failed_checks import CheckGuard
-from ganger.why.waiting.many_jobs import (
-    ManyJobs,
-    gpu_demand_of,
-    is_counted_by_its_jobs,
-    wait_start_of,
-)
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, is_counted_by_its_jobs, wait_start_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 

@@ -23,9 +23,7 @@ def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = F
     if not state.is_observe_only:
         listing = list_queue(state, now)
     else:
-        from ganger.why.waiting.observed_queue import (
-            observed_queue,  # it loads all that explains a refusal
-        )
+        from ganger.why.waiting.observed_queue import observed_queue  # it loads all that explains a refusal
 
         listing = observed_queue(cluster, state, now)
     if state.read_objects.get(KUEUE_WORKLOAD.name):

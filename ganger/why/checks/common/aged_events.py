@@ -9,9 +9,7 @@ from typing import Final
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.controllers.disk_affinity import (
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.domain.workloads.controllers.node_groups import (
     NodeGroups,
     group_obstacle,

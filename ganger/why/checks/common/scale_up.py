@@ -8,9 +8,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.disk_affinity import (
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers

@@ -32,10 +32,7 @@ from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_pod
 from ganger.domain.workloads.creation.object_counts import exceeded_object_quotas
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.jobs.ownership import ownership_index_for
-from ganger.domain.workloads.read_kinds.policies import (
-    LIMIT_RANGE,
-    RESOURCE_QUOTA,
-)
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.quota_users import with_quota_user_advice
 from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota

@@ -17,10 +17,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.controllers.disk_affinity import (
-    disk_requirements,
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
 from ganger.domain.workloads.controllers.free_room import FreeRoom
 from ganger.domain.workloads.controllers.node_pools import read_node_pools
 from ganger.domain.workloads.controllers.scale_up import (

@@ -19,9 +19,7 @@ from ganger.why.case.dry_run import DryRunCycle
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.scheduling.unplaced_pods import (
-    with_cause_of_refusal,
-)
+from ganger.why.checks.scheduling.unplaced_pods import with_cause_of_refusal
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunDecision

@@ -16,9 +16,7 @@ from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.controllers.disk_affinity import (
-    disk_requirements,
-)
+from ganger.domain.workloads.controllers.disk_affinity import disk_requirements
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.why.case.case import Case

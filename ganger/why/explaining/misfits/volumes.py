@@ -50,10 +50,7 @@ from ganger.domain.volumes.supply import (
     to_delayed_claim,
 )
 from ganger.domain.volumes.topology import is_node_in_zones, node_matches_terms, zone_requirements
-from ganger.domain.workloads.controllers.disk_affinity import (
-    disk_requirements,
-    shape_with_disks,
-)
+from ganger.domain.workloads.controllers.disk_affinity import disk_requirements, shape_with_disks
 from ganger.why.explaining.analysis import ClaimObstacle
 from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability, first_waiting_pod
 
