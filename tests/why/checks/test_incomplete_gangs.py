@@ -4,6 +4,7 @@ import pytest
 
 from ganger.why.answer.headline import secondary_findings
 from support.objects.build import group, node, pod
+from support.objects.job_objects import batch_job, owned
 from support.questions.asking import answer
 
 NODE = node("n0", gpu=8)
@@ -43,6 +44,23 @@ def test_members_that_name_two_schedulers_get_one_cause_and_one_remedy(asked):
     assert told.findings[0].summary == "the members of its gang name different schedulers"
     assert secondary_findings(told) == []
     assert remedies(told) == [("recreate Pod a with schedulerName default-scheduler", True)]
+
+
+@pytest.mark.parametrize("is_other_running", [False, True])
+@pytest.mark.parametrize("asked", ["PodGroup/team/crew", "Job/team/a", "Job/team/c"])
+def test_job_that_names_another_scheduler_than_its_gang_is_submitted_again(asked, is_other_running):
+    objects = [group("crew", 3)]
+    for member in (pod("a", group="crew"), pod("b", group="crew"), pod("c", group="crew", schedulerName="x")):
+        job = batch_job(
+            member["metadata"]["name"], template={"spec": member["spec"] | {"restartPolicy": "Never"}}
+        )
+        objects += job, owned(member, job)
+    if is_other_running:
+        objects.append(pod("bound", schedulerName="x", nodeName="n0"))
+    for each in objects:
+        each["metadata"]["namespace"] = "team"
+    told = answer([NODE, *objects], asked, forks=50)
+    assert remedies(told) == [("submit Job c with schedulerName default-scheduler", True)]
 
 
 def test_nothing_is_tested_if_no_node_was_read():

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Fix, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
@@ -22,7 +22,7 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, events_about
 from ganger.domain.workloads.read_kinds.other_schedulers import is_same_scheduler
 from ganger.domain.workloads.trimming.verdicts import GATED
-from ganger.why.case.case import Case
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
@@ -129,7 +129,10 @@ class _MixedMembers(NamedTuple):
 
 
 def _mixed_members(case: Case, unplaced: UnplacedPods) -> _MixedMembers | None:
-    """Return None unless the job's native gang or tree names several schedulers, of which one is absent."""
+    """Return None unless the job's native gang or tree names several schedulers.
+
+    In a simulated cluster, one of them must be absent. Otherwise the failed attempt has the cause.
+    """
     state, unit = case.state, case.unit
     root = None if unit is None else root_group_of(state, unit.record)
     if unit is None or root is None or root.foreign:
@@ -145,7 +148,7 @@ def _mixed_members(case: Case, unplaced: UnplacedPods) -> _MixedMembers | None:
     # A simulated cluster starts a gang that has its minimum without these Pods.
     stops_gang = state.observed is not None or unit.scheduling_state is SchedulingState.GATED
     stops_job = stops_gang or any(pod.spec.scheduler != best for pod in unplaced.pods)
-    return _MixedMembers(best, odd) if absent and odd and stops_job else None
+    return _MixedMembers(best, odd) if (absent or state.observed is not None) and odd and stops_job else None
 
 
 def _members_below(state: State, root: Group) -> list[Pod]:
@@ -158,12 +161,6 @@ def _mixed_schedulers_finding(case: Case, mixed: _MixedMembers, status: Effect) 
     """Return the finding for members that name another scheduler. To start that scheduler would not help."""
     pods = format_pod_names(mixed.odd)
     names = first_few(dict.fromkeys(pod.spec.scheduler for pod in mixed.odd))
-    remedy = _change_scheduler_remedy(
-        case.for_other_job(case.job_of(mixed.odd[0])), mixed.odd, mixed.scheduler
-    )
-    if not remedy.subjects:  # they have no template
-        phrase = (f"recreate {pods} with schedulerName {mixed.scheduler}",)
-        remedy = replace(remedy, phrase=phrase, subjects=tuple(pod.subject for pod in mixed.odd))
     return Finding(
         code=Code.SCHEDULING_NO_SCHEDULER,
         status=status,
@@ -172,7 +169,24 @@ def _mixed_schedulers_finding(case: Case, mixed: _MixedMembers, status: Effect) 
             (f"schedulerName is {names} in {pods}, but {mixed.scheduler} in the other members",),
             ("all members must name the same scheduler",),
         ),
-        remedies=(remedy,),
+        remedies=(_one_scheduler_remedy(case, mixed),),
+    )
+
+
+def _one_scheduler_remedy(case: Case, mixed: _MixedMembers) -> Remedy:
+    """Name the jobs of the odd members. A test submits only the case's job, and recreates any other Pods."""
+    owners = list(dict.fromkeys(map(case.job_of, mixed.odd)))
+    has_templates = all(owner.kind not in SCHEDULED_KINDS for owner in owners)
+    if has_templates and owners == [case.ref]:
+        return _change_scheduler_remedy(case, mixed.odd, mixed.scheduler)
+    pods = [Ref.parse(pod.subject) for pod in mixed.odd]
+    action: Phrase = (f"recreate {format_pod_names(mixed.odd)}",)
+    if has_templates:
+        action = ("submit ", *join_first_few((owner,) for owner in owners))
+    return replace(
+        _change_scheduler_remedy(case.for_other_job(pods[0]), mixed.odd, mixed.scheduler),
+        phrase=(*action, f" with schedulerName {mixed.scheduler}"),
+        subjects=tuple(each.subject for each in (owners if has_templates else pods)),
     )
 
 
