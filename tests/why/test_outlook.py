@@ -301,6 +301,18 @@ def test_quota_and_nodes_remedy_is_sized_for_the_job_not_its_rivals():
     assert both.change.endswith("to 128, and first add a node like n")
 
 
+@pytest.mark.slow
+def test_quota_beside_new_nodes_is_sized_for_the_time_after_the_running_jobs():
+    hard = {"requests.cpu": "64"}
+    quota = thing("ResourceQuota", "cpu", spec={"hard": hard}, status={"hard": hard, "used": hard})
+    train, _ = job("train", 64, 2)
+    train["spec"] |= {"parallelism": 2, "completions": 2, "completionMode": "Indexed"}
+    answered = ask_why(quota, *job("large", 64, nodeName="n"), train)
+    (both,) = (each for each in answered.would_help if each.kind == "raiseQuota+addNodes")
+    assert both.then_waits
+    assert both.change.endswith("to 128, and first add a node like n")
+
+
 def test_with_host_ports_each_fitting_job_counts_as_rival_for_new_node():
     waiting = [job(name, 1, 2) for name in ("train", "rival")]
     for _, member in waiting:

@@ -195,7 +195,8 @@ class _RemedyTests:
         if not findings:
             return findings
         if (prospect := prospect_of(case, findings)).needs_repair:
-            return [self._with_lasting_quota(each).without_wait_remedy() for each in findings]
+            sized = (each if each.never else self._with_lasting_quota(each) for each in findings)
+            return [each.without_wait_remedy() for each in sized]
         if prospect.is_tested and not self._waits_for_stuck_member():
             from ganger.why.remedies.waiting import search_wait_remedy
 
@@ -216,7 +217,7 @@ class _RemedyTests:
     def _with_lasting_quota(self, finding: Finding) -> Finding:
         """Size the raised quotas of a job that cannot start for the time when the running jobs have ended."""
         others = [each for each in finding.remedies if each.kind != Fix.RAISE_QUOTA]
-        if finding.never or len(others) == len(finding.remedies):
+        if len(others) == len(finding.remedies):
             return finding
         later = findings_of(case_after_other_jobs(self._case, self._findings))
         same = (each for one in later if one.code == finding.code for each in one.remedies)
@@ -245,6 +246,8 @@ class _RemedyTests:
             return findings
         from ganger.why.remedies.across_stages import quota_and_nodes_remedy
 
+        if prospect_of(self._case, self._findings).needs_repair:  # the nodes are sized for that time, too
+            proposed = [self._with_lasting_quota(each) if each.never else each for each in proposed]
         whole = quota_and_nodes_remedy(self._case, proposed, self._budget)
         if whole is None:
             return findings
