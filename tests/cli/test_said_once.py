@@ -5,7 +5,7 @@ import json
 import pytest
 
 from support.objects.build import composite, group, node, pod
-from support.objects.job_objects import owned
+from support.objects.job_objects import batch_job, owned
 from support.paths import DATA
 
 COPIES = DATA / "copies"
@@ -25,6 +25,13 @@ def words_of(result):
 def test_lack_of_a_rack_is_said_once_although_two_stages_find_it(ganger, asked):
     said = words_of(ganger("why", asked, "-n", "asr", "-f", str(COPIES / "kueue-rack.json.gz")))
     assert said.count("in one rack; the best rack, hr1, has 1") == 1
+
+
+def test_taint_that_closes_the_topology_of_kueue_is_said_once(ganger, tmp_path):
+    job = batch_job("new", template={"spec": pod("new", gpu=8, restartPolicy="Never")["spec"]})
+    job["metadata"] = {"name": "new", "namespace": "asr", "labels": {"kueue.x-k8s.io/queue-name": "main"}}
+    files = "-f", saved(tmp_path / "job.json", [job]), "--from", str(COPIES / "kueue-rack.json.gz")
+    assert words_of(ganger("whatif", *files)).count("have the taint") == 1
 
 
 def test_whatif_does_not_repeat_its_headline(ganger):

@@ -1,10 +1,13 @@
 """A job that lacks room for its disks or devices gets the cause that waiting does not lift."""
 
+import json
 from copy import deepcopy
 
 import pytest
 
 from ganger.domain.findings.finding import Outlook
+from support.commands.cli_world import Ganger
+from support.objects.build import group, pod
 from support.paths import DATA
 from support.questions.asking import answer, report
 
@@ -50,3 +53,58 @@ def test_node_that_has_lost_a_device_is_named_within_a_topology_domain():
     cause = answer([*objects, short], "Job/asr/tune").findings[0].text
     assert "h200-03 has only 7 usable devices" in cause
     assert "protein/old" not in cause
+
+
+def test_preemption_is_no_remedy_for_pods_that_share_a_disk_of_one_node():
+    objects = report("busy-zone-of-volume", CLUSTERS)
+    for each in objects:
+        if each["kind"] in ("PersistentVolume", "PersistentVolumeClaim"):
+            each["spec"]["accessModes"] = ["ReadWriteOnce"]
+    driver = {"apiVersion": "storage.k8s.io/v1", "kind": "CSIDriver", "metadata": {"name": "fs.example.com"}}
+    explanation = answer([*objects, driver | {"spec": {"attachRequired": True}}], "Job/asr/tune", forks=100)
+    assert explanation.findings[0].code == "scheduling.sharedDisk"
+    assert [each.change for each in explanation.would_help if each.proved and "preempts" in each.change] == []
+
+
+def template_without_group(name):
+    jobs = {each["metadata"]["name"]: each for each in report(name, CLUSTERS) if each["kind"] == "Job"}
+    template = jobs["tune"]["spec"]["template"]
+    del template["spec"]["schedulingGroup"]
+    return template
+
+
+@pytest.fixture
+def whatif(capsys, monkeypatch, tmp_path):
+    ganger = Ganger(capsys, monkeypatch)
+
+    def submit(name, *objects):
+        for each in objects:
+            each["metadata"]["namespace"] = "asr"
+        change = tmp_path / "change.json"
+        change.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+        result = ganger("whatif", "-f", str(change), "--from", str(CLUSTERS / name / "cluster.json.gz"))
+        return " ".join(result.out.split())
+
+    return submit
+
+
+@pytest.mark.parametrize(
+    ("name", "headline"),
+    [("busy-zone-of-volume", "start: it needs 4 nodes"), ("node-without-slice", "1 of its 3 remaining Pods")],
+)
+def test_headline_says_whether_it_counts_the_master_that_has_a_node(whatif, name, headline):
+    template = template_without_group(name)
+    template["spec"]["containers"][0]["name"] = "pytorch"
+    roles = {"Master": {"replicas": 1, "template": template}, "Worker": {"replicas": 3, "template": template}}
+    job = {"apiVersion": "kubeflow.org/v1", "kind": "PyTorchJob", "metadata": {"name": "new"}}
+    assert headline in whatif(name, job | {"spec": {"pytorchReplicaSpecs": roles}})
+
+
+def test_gang_in_one_zone_is_told_of_the_disk_of_its_last_member(whatif):
+    spec = template_without_group("busy-zone-of-volume")["spec"]
+    gang = group("new", 3, schedulingConstraints={"topology": [{"key": "topology.kubernetes.io/zone"}]})
+    members = [pod(name, gpu=8, group="new", tolerations=spec["tolerations"]) for name in "abc"]
+    members[-1]["spec"]["volumes"] = spec["volumes"]
+    said = whatif("busy-zone-of-volume", gang, *members)
+    assert "pv-corpus) is in zone east-a" in said
+    assert "to zone east-a (tested" in said

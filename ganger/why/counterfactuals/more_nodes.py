@@ -299,7 +299,8 @@ def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> s
 def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
     """Return ` (zone a, 8 devices)` for a node, as far as the waiting Pods claim volumes or devices."""
     zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
-    parts = [f"zone {zone}"] if zone and context.waiting_claims.any_volumes else []
+    is_zone_named = _smallest_topology_key(context) == ZONE
+    parts = [f"zone {zone}"] if zone and context.waiting_claims.any_volumes and not is_zone_named else []
     parts += [count_noun(drivers.device_count, "device")] if drivers.device_count else []
     return f" ({', '.join(parts)})" if parts else ""
 

@@ -71,8 +71,12 @@ def verify_against_other_stages(case: Case, findings: Sequence[Finding], remedy:
     if after is None:
         return replace(with_test_result(remedy, others), remains=(), remaining_code=None)
     left = remaining_findings(after, findings, case)
-    if remedy.evicts:  # no check waits for the victims to end
-        left = [each for each in left if each.stage is not Stage.SCHEDULING]
+    if remedy.evicts:  # no check waits for the victims to end, but their room is no cure for a shared disk
+        left = [
+            each
+            for each in left
+            if each.stage is not Stage.SCHEDULING or each.code == Code.SCHEDULING_SHARED_DISK
+        ]
     return with_test_result(remedy, left)
 
 

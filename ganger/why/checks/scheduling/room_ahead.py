@@ -182,7 +182,7 @@ def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, st
     summary = (
         f"there is no room for {_LEADER_AND_FOLLOWERS}"
         if plan.is_led
-        else _describe_how_many_pods_fit(opinion)
+        else _describe_how_many_pods_fit(opinion, "remaining Pod" if case.job.bound else "Pod")
     )
     if flavors := _restricting_flavors(case):  # the nodes of another flavor may have room
         clause = (f"only the nodes of its flavor count: {flavors}",)
@@ -193,8 +193,10 @@ def _no_room_finding(case: Case, plan: "PlannedJob", opinion: DryRunDecision, st
 def _with_cause(case: Case, finding: Finding, analysis: Analysis) -> Finding:
     """Add the cause. A taint or selector that also rules out each flavor is not said twice."""
     finding = with_cause_of_refusal(case, finding, analysis)
-    is_of_flavor = analysis.cause and analysis.cause.kind in (CauseKind.TAINTS, CauseKind.AFFINITY)
-    return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if is_of_flavor else finding
+    kind = analysis.cause and analysis.cause.kind
+    if kind is CauseKind.TAINTS:
+        return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR, Code.QUEUE_TOPOLOGY))
+    return replace(finding, repeats=(Code.QUEUE_NO_FLAVOR,)) if kind is CauseKind.AFFINITY else finding
 
 
 def _restricting_flavors(case: Case) -> str:
@@ -205,17 +207,18 @@ def _restricting_flavors(case: Case) -> str:
     return " and ".join(node_restricting_flavors(queued))
 
 
-def _describe_how_many_pods_fit(opinion: DryRunDecision) -> str:
+def _describe_how_many_pods_fit(opinion: DryRunDecision, noun: str = "Pod") -> str:
     """Return text like `there is room for only 1 of its 2 Pods`."""
     decision = opinion.decision
     wanted = len(decision.pods)
     leaves = (each for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
     fit = len(decision.bindings) or sum(each.placed for each in leaves)
+    pods = noun if wanted == 1 else f"{wanted} {noun}s"
     if not opinion.refuses and fit >= wanted:
-        return f"there is room on the nodes for its {'Pod' if wanted == 1 else f'{wanted} Pods'}"
+        return f"there is room on the nodes for its {pods}"
     if 0 < fit < wanted:
-        return f"there is room for only {fit} of its {wanted} Pods"
-    return f"there is no room for its {'Pod' if wanted == 1 else f'{wanted} Pods'}"
+        return f"there is room for only {fit} of its {pods}"
+    return f"there is no room for its {pods}"
 
 
 def _room_by_preemption_finding(victims: int, status: Effect, dry_run: DryRunCycle | None) -> Finding:

@@ -10,6 +10,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.node_columns import AmountArray, Rows
+from ganger.domain.state.objects import Pod
 from ganger.why.checks.shortage.capacity import NodeCapacity, request_of, requests_of
 from ganger.why.checks.shortage.demand import Demand, PodSet, kind_of, smallest_shape
 
@@ -33,6 +34,11 @@ class Need(NamedTuple):
     @property
     def pod_count(self) -> int:
         return sum(pod_set.number for pod_set in self.pod_sets)
+
+    @property
+    def disk_user(self) -> Pod | None:
+        """One of the Pods whose disks limit their nodes."""
+        return next((each.disk_user for each in self.pod_sets if each.disk_user), None)
 
     def room_per_node(self, capacity: NodeCapacity, horizon: Horizon, nodes: Rows) -> AmountArray:
         if self.only is not None:

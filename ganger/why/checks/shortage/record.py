@@ -144,7 +144,7 @@ def shortage_of_demands(
 
 
 def _places_of_disks(state: State, gap: Gap) -> tuple[str, ...]:
-    users = filter(None, (need.pod_sets[0].disk_user for need in gap.needs[:_MAX_ROWS]))
+    users = filter(None, (need.disk_user for need in gap.needs[:_MAX_ROWS]))
     return tuple(dict.fromkeys(describe_place_of_disks(state, pod) for pod in users))
 
 

@@ -47,11 +47,8 @@ class RowMaker:
         resources = self._limiting_resources()
         placed = self._placed_pods_per_node()
         nearest, nearest_free = self._nearest_nodes(resources[0])
-        parts: Counter[GangPart] = Counter()
-        for pod_set in need.pod_sets:
-            parts[pod_set.part] += pod_set.number
         return ShortageRow(
-            parts=dict(parts) if all(part.name for part in parts) else {GangPart(): parts.total()},
+            parts=self._count_pods_by_part(int(placed.sum())),
             is_whole_job=is_whole_job,
             requests={name: self._requests[name] for name in resources},
             unit=self._unit(placed),
@@ -76,6 +73,17 @@ class RowMaker:
 
     def unusable_nodes(self) -> tuple[NodesWithTrait, ...]:
         return (*self._closed_nodes(), *self._small_nodes())
+
+    def _count_pods_by_part(self, placed: int) -> dict[GangPart, int]:
+        """Count the waiting Pods. No role is named if the row also counts `placed` Pods of another role."""
+        parts: Counter[GangPart] = Counter()
+        for pod_set in self._need.pod_sets:
+            parts[pod_set.part] += pod_set.number
+        size_of_roles = sum(part.role_size for part in parts)
+        counts_other_role = self._horizon is Horizon.IF_EMPTY and 0 < size_of_roles < parts.total() + placed
+        if counts_other_role or not all(part.name for part in parts):
+            return {GangPart(): parts.total()}
+        return dict(parts)
 
     def _selected_nodes(self) -> Mask:
         """Return the nodes that the Pods mean. A request for GPUs selects nodes as a label would."""
