@@ -51,6 +51,8 @@ def case_once_submitted(case: Case) -> Case:
     job = case.job
     if not (job.missing and case.is_job_edited) or queued_workload(case) is not None:
         return case
+    if case.unit is not None and case.unit.reported.waits_for_capacity:
+        return case  # no Volcano runs on the copy, so its Pods would be in a gang that is never admitted
     from ganger.why.trial.job_submission import JobController
 
     controller = JobController(case.trial(), job, {})
