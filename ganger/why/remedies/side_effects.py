@@ -54,9 +54,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         if trims_services and job.subject in remedy.subjects:
             continue  # it ran without these Pods before
         view = case.for_other_job(job).job
-        if len(view.bound) - len(pods) >= (needed_pod_count(view) or len(view.bound)) or len(
-            view.bound
-        ) == len(pods):
+        left = len(view.bound) - len(pods)
+        if left <= 0 or left >= (needed_pod_count(view) or len(view.bound)):
             continue
         if view.pods_need_each_other:  # the other Pods do no work without these
             by_job[job] = list(view.bound)
