@@ -127,7 +127,13 @@ def unmodelled_gang_fields(
         if system is not None and system.requests_in:
             annotations = manifest_of(pod)["metadata"].get("annotations") or {}
             found += [f"annotation {name}" for name in system.requests_in if name in annotations]
-    return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
+    ignores_tasks = all_fit or (root is not None and is_below_task_minimums(root))
+    return [each for each in dict.fromkeys(found) if not (ignores_tasks and each == MINIMUM_OF_TASKS)]
+
+
+def is_below_task_minimums(group: Group) -> bool:
+    """Whether a remedy has lowered the minimum below the sum of its tasks' minimums, which then lapse."""
+    return group.min_count < sum(count for _, count in group.task_minimums)
 
 
 def find_unmatched_topology_key(

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from msgspec import Raw
 
+from ganger.advising.not_judged import is_below_task_minimums
 from ganger.domain.gpus.cards import CARD, Gpus
 from ganger.domain.gpus.fractions import GROUP_LABEL, parse_gpu_fraction
 from ganger.domain.kube.kinds import POD_GROUP
@@ -96,9 +97,8 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
     """Simulate Volcano's minTaskMember: drop spare Pods, require the rest. Return the rule, or ""."""
     state = trial.state
     tasks = _root_group_and_its_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
-    if len(tasks) < 2 or MINIMUM_OF_TASKS not in trial.manifest_at(group.manifest)["spec"].get(
-        "notJudged", ()
-    ):
+    unmodelled = trial.manifest_at(group.manifest)["spec"].get("notJudged", ())
+    if len(tasks) < 2 or MINIMUM_OF_TASKS not in unmodelled or is_below_task_minimums(group):
         return ""
     bound, pending = state.bound_pods_below(group.kind, group.key), pending_pods_of(state, group.key)
     counted, spare = Counter(dict(pod.labels).get(TASK_LABEL) for pod in bound), []
