@@ -148,6 +148,11 @@ class Forest:
             tuple(groups.values()), ParentChainFlaw.DEPTH if len(groups) > MAX_TREE_LEVELS else None
         )
 
+    @property
+    def is_flat(self) -> bool:
+        """Whether no group has a parent."""
+        return not self._below
+
     def has_no_parent(self, key: str) -> bool:
         """Whether the PodGroup `key` has no parent, or does not exist."""
         group = self._groups.get(key)

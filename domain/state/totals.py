@@ -57,7 +57,7 @@ def totals_of(state: State) -> Totals:
             name: ResourceTotals(*nodes.get(name, (0, 0)), waiting.get(name, 0))
             for name in (CPU, MEMORY, *names)
         },
-        gangs_running=len(set(_running_gang_names(state))),
+        gangs_running=_count_running_gangs(state),
         gangs_waiting=len(gangs.union(state.entity_name(pod) for pod in foreign if pod.group)),
         pods_running=sum(state.bound_priorities.values()),
         pods_waiting=pods,
@@ -100,8 +100,9 @@ def _count_consecutive_specs(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[
         yield last, count
 
 
-def _running_gang_names(state: State) -> Iterator[str]:
-    """Yield the name of each group that has Pods on nodes; for a nested group, the name of its root."""
-    for group, members in state.members.items():
-        if members.bound:
-            yield group if state.forest.has_no_parent(group) else state.forest.root_entity_name(group)
+def _count_running_gangs(state: State) -> int:
+    """Count the groups that have Pods on nodes. A tree counts once."""
+    running = [group for group, members in state.members.items() if members.bound]
+    if state.forest.is_flat:
+        return len(running)
+    return len(set(map(state.forest.root_entity_name, running)))

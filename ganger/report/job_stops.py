@@ -23,7 +23,7 @@ def with_stops(row: JobRow, job: TrackedJob, *, is_complete: bool, after: int | 
 
     `is_complete` says that the log has all Pods that the job had in that time.
     """
-    if not has_signs(job):
+    if not _has_signs(job):
         return row
     merged = _merge(job, is_complete=is_complete)
     if after is not None:
@@ -51,7 +51,7 @@ def _stage_after_stops(counted: JobState, present: Period) -> JobState:
     return JobState.SCHEDULING if present.is_wait and counted is JobState.RUNNING else counted
 
 
-def has_signs(job: TrackedJob) -> bool:
+def _has_signs(job: TrackedJob) -> bool:
     return bool(job.signs or job.unseen_pods) or any(pod.life.signs for pod in job.all_pods)
 
 

@@ -15,7 +15,7 @@ from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.owner_lookup import OwnerLookup
 from ganger.domain.workloads.lives.follower import PodFollower
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.domain.workloads.stops.signs import SubjectSign, signs_in, signs_in_object
+from ganger.domain.workloads.stops.signs import SubjectSign, may_have_signs, signs_in, signs_in_object
 from ganger.history.job_subjects import NAME_PREFIX_LENGTH
 from ganger.history.stops import OwnPodNames, has_one_pod, lives_of_unseen_pods
 from ganger.report.job_index import JobIndex
@@ -24,9 +24,10 @@ from ganger.worker.cluster import Cluster
 
 _SUBJECT: Final = itemgetter(0)
 _GROUP_CREATIONS: Final = (ev.PodGroupAdded, ev.CompositePodGroupAdded)
-TYPES_WITH_SIGNS: Final = frozenset(
-    {ev.PodUpdated, ev.PodDeleted, ev.PodEvicted, ev.VerdictObserved, ev.ObjectObserved, *_GROUP_CREATIONS}
-)
+
+
+def may_bring_signs(event: ev.Event) -> bool:
+    return may_have_signs(event) or type(event.payload) in _GROUP_CREATIONS
 
 
 class TrackedSigns:

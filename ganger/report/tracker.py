@@ -28,13 +28,13 @@ from ganger.domain.workloads.stops.signs import SubjectSign
 from ganger.domain.workloads.undeclared_kinds import is_job_kind
 from ganger.history.gaps import has_lost_pods
 from ganger.report.job_index import JobIndex, OpenJobs
-from ganger.report.job_stops import has_signs, with_stops
+from ganger.report.job_stops import with_stops
 from ganger.report.rows import CapacityStep, JobRow, MissingPast
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
 from ganger.report.tracked_parts import TrackedParts
 from ganger.report.tracked_pods import TrackedPods
-from ganger.report.tracked_signs import TYPES_WITH_SIGNS, TrackedSigns
+from ganger.report.tracked_signs import TrackedSigns, may_bring_signs
 from ganger.worker.cluster import Cluster
 
 FORMAT: Final = 11
@@ -58,7 +58,7 @@ class _Checkpoint(msgspec.Struct):
     """The signs about unknown objects, since the time `strays_since`."""
     strays_since: int = 0
     closing: dict[str, int] = {}
-    """By id, when jobs with stops have ended. A late Event can still give the cause of their last stop."""
+    """By id, when jobs have ended just after a stop. A late Event can still give its cause."""
 
 
 def drop_periods_from_checkpoint(saved: bytes, ended_by: int) -> bytes:
@@ -208,7 +208,7 @@ class JobTracker:
             self._pods.follow(event)
             if (note := self._notes.get(type(event.payload))) is not None:
                 note(event.payload)
-            if self._counts_stops and type(event.payload) in TYPES_WITH_SIGNS:
+            if self._counts_stops and may_bring_signs(event):
                 self._keep_strays(self._signs.read_event(event))
 
     def _keep_strays(self, strays: list[SubjectSign]) -> None:
@@ -238,7 +238,8 @@ class JobTracker:
         if not (job.pods or job.parts):
             self._close(job)
         elif self._has_ended_for_good(job):
-            if has_signs(job):
+            signs = (sign for pod in job.all_pods for sign in pod.life.signs)
+            if any(sign.at >= self.follower.seen.at - _STRAY_US for sign in signs):
                 self._kept.closing.setdefault(job.id, self.follower.seen.at)
             else:
                 self._close(job)

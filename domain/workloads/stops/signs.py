@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, TypeAlias
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
@@ -37,14 +38,24 @@ _StatusReader: TypeAlias = Callable[[ManifestSection, int], Iterable[StopSign]]
 POD_COLLECTOR: Final = "podgc"
 """The actor that ends the Pods of a deleted node in a simulated cluster. It writes no condition."""
 
+_TYPES_WITH_SIGNS: Final = frozenset({ObjectObserved, VerdictObserved, PodEvicted})
+_FAILED: Final = b'"Failed"'
 _SAME_OCCURRENCE_US: Final = 2 * SECOND
 """A controller with an outdated cache repeats an Event within this time."""
+
+
+def may_have_signs(event: Event) -> bool:
+    """Rule out most events at a fraction of the cost of `signs_in`."""
+    payload = event.payload
+    if type(payload) in _TYPES_WITH_SIGNS or event.actor == POD_COLLECTOR:
+        return True
+    return type(payload) is PodUpdated and payload.status is not UNSET and _FAILED in bytes(payload.status)
 
 
 def signs_in(event: Event) -> Iterator[SubjectSign]:
     """Yield the signs in an event of the log. Later events may repeat a sign."""
     match payload := event.payload:
-        case ObjectObserved() if _may_have_signs(payload):
+        case ObjectObserved() if _may_object_have_signs(payload):
             yield from signs_in_object(payload.kind, msgspec.json.decode(payload.object), event.at)
         case VerdictObserved(status="True"):
             if sign := _verdict_sign(payload):
@@ -54,7 +65,7 @@ def signs_in(event: Event) -> Iterator[SubjectSign]:
         case PodUpdated() | PodDeleted() if event.actor == POD_COLLECTOR:
             uid = payload.uid if isinstance(payload, PodDeleted) else ""
             yield f"Pod/{payload.key}", uid, StopSign(at=event.at, cause=StopCause.NODE_LOST)
-        case PodUpdated(status=msgspec.Raw() as status) if b'"Failed"' in bytes(status):
+        case PodUpdated(status=msgspec.Raw() as status) if _FAILED in bytes(status):
             finished = payload.times.finished if payload.times else None
             manifest = {"status": msgspec.json.decode(status)}
             for each in _read_status(_pod_signs, manifest, finished or event.at):
@@ -78,7 +89,7 @@ def signs_in_object(kind: str, manifest: Mapping[str, Any], seen_at: int = 0) ->
             yield f"{subject_kind}/{namespace}/{metadata['name']}", metadata.get("uid", ""), sign
 
 
-def _may_have_signs(observed: ObjectObserved) -> bool:
+def _may_object_have_signs(observed: ObjectObserved) -> bool:
     if observed.kind in _STATUS_READERS:
         return _STATUS_READERS[observed.kind][0] in bytes(observed.object)
     return observed.kind == KUBE_EVENT.name
