@@ -50,8 +50,9 @@ ABOUT_JOB = (
     "history",
     "history --story",
     "timeline",
-    "reproduce --deadline 0.1",
 )
+REPRODUCED_JOBS = 5
+"""In a long log, `reproduce` takes seconds for each job."""
 INTERNAL_ERROR = re.compile(r"bug in ganger|fault of ganger|check failed|no event at|position \d+: ")
 
 
@@ -87,6 +88,8 @@ def command_lines(cluster: Cluster, saved: SavedInput, folder: Path) -> Iterator
     for number, job in enumerate(jobs_of(cluster)):
         name = f"{job.ref.kind.lower()}/{job.ref.name}"
         yield from ([*each.split(), name, "-n", job.ref.namespace] for each in ABOUT_JOB)
+        if number < REPRODUCED_JOBS:
+            yield ["reproduce", "--deadline", "0.1", name, "-n", job.ref.namespace]
         if manifests := copy_of_job(cluster, job, objects):
             copy = folder / f"copy-{number}.json"
             copy.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": manifests}))
