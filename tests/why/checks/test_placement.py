@@ -70,6 +70,14 @@ def test_unadmitted_volcano_gang_without_room_is_blocked_by_resources():
 
 
 @pytest.mark.slow
+def test_the_minimums_of_tasks_lapse_with_a_lower_min_available():
+    found = [each for each in objects("volcano") if each["kind"] != "Event"]
+    of_kind(found, "PodGroup")[0]["status"]["phase"] = "Inqueue"
+    tested = [each.change for each in answer(found, TRAIN, forks=200).would_help if each.proved]
+    assert tested[0].startswith("lower minAvailable of Job train from 3 to 2")
+
+
+@pytest.mark.slow
 def test_short_quota_and_short_room_are_both_reported_quota_first():
     told = answer([each for each in objects("kueue") if each["metadata"]["name"] != "n2"], TRAIN, forks=200)
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
