@@ -37,6 +37,9 @@ FORMAT: Final = (SNAPSHOT_FORMAT * 1_000 + TOTALS_FORMAT) * 1_000 + JobTracker.F
 CHECKPOINT_EVENTS: Final = 20_000
 """Events between two checkpoints of a long fold."""
 
+_LEAST_OLD_SPACING: Final = 4_000
+"""Old snapshots are seldom read. One for each 1,000 events would take a sixth of the time of a long fold."""
+
 BLOCK_JOBS: Final = 200
 """Finished jobs that are stored together. They are decoded in about a millisecond."""
 
@@ -241,9 +244,9 @@ def snapshots_of(log: EventLog) -> Snapshots:
 
 def snapshot_spacing(state: State, *, age: int, is_thinned: bool) -> int:
     """Return the events between two snapshots, `age` events before the head. A prune thins out old ones."""
-    if is_thinned and age > RECENT_EVENTS:
-        return OLD_SPACING
-    return snapshot_interval(state)
+    if age <= RECENT_EVENTS:
+        return snapshot_interval(state)
+    return OLD_SPACING if is_thinned else max(snapshot_interval(state), _LEAST_OLD_SPACING)
 
 
 def events_until_stopped(stop: Callable[[], bool], events: Iterator[Event]) -> Iterator[Event]:
