@@ -133,9 +133,9 @@ def test_manifest_cache_is_invalidated_when_the_log_rolls_back(sqlite_store):
 
     def job_named(name):
         manifests = {world.state.pods["ns/p"].manifest: {"metadata": {"labels": {JOB_NAME: name}}}}
-        ((_, maker),) = owner_lookup.OwnerLookup.for_cluster(
-            world.cluster, lambda _: manifests
-        ).pair_with_owners([world.state.pods["ns/p"]])
+        world.cluster.manifests_at = lambda _: manifests
+        lookup = owner_lookup.OwnerLookup.for_cluster(world.cluster)
+        ((_, maker),) = lookup.pair_with_owners([world.state.pods["ns/p"]])
         return dict(maker.labels)[JOB_NAME]
 
     assert [job_named("lost"), job_named("not read")] == ["lost", "lost"]

@@ -57,11 +57,14 @@ def disk_requirements(shape: PodShape) -> list[DiskRequirement]:
 
 def _places_of(state: State, claim: VolumeClaimFacts, disabled_filters: tuple[str, ...]) -> Iterator[Reach]:
     """Yield the affinities that a node must all meet: of the claim's volume, or of a future volume."""
+    from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
+    from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
+
     objects = state.volumes
     volume = objects.volume_of(claim)
-    if "VolumeBinding" not in disabled_filters:
+    if VolumeBinding.name not in disabled_filters:
         yield _place_of_future_volume(state, claim) if volume is None else volume.affinity
-    if volume is not None and "VolumeZone" not in disabled_filters:
+    if volume is not None and VolumeZone.name not in disabled_filters:
         yield from (_place_of_zone_label(state, zone) for zone in zone_requirements(volume))
 
 
